@@ -16,6 +16,7 @@ const (
 
 var (
 	terminalCode = regexp.MustCompile("\x1b\\[[0-9;?]*[A-Za-z]|\r")
+	operator     = regexp.MustCompile(`(?m)^(CHANGES since .*, )\S+@\S+\)$`)
 	safeWord     = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
 	section      = regexp.MustCompile(`^(REPORT|PLAN: .*|DUE: .*|WARNINGS|RECAP)$`)
 	changeLine   = regexp.MustCompile(`^  (changed|to change) `)
@@ -49,7 +50,12 @@ func hideInventory(output, path string) string {
 	if !filepath.IsAbs(path) {
 		return output
 	}
-	return strings.ReplaceAll(output, filepath.Dir(path)+"/", "")
+	return HideMachine(output, filepath.Dir(path))
+}
+
+// HideMachine removes a lab's directory from the output, and the name of the user who ran the test.
+func HideMachine(output, dir string) string {
+	return operator.ReplaceAllString(strings.ReplaceAll(output, dir+"/", ""), "${1}"+gap+")")
 }
 
 func quote(word string) string {

@@ -40,6 +40,13 @@ func TestCut(t *testing.T) {
 	}
 }
 
+func TestTheUserIsHidden(t *testing.T) {
+	got := manual.HideMachine("CHANGES since revision 1 (2027-01-03 09:40:41 UTC, alice@laptop)\n", "/tmp/x")
+	if want := "CHANGES since revision 1 (2027-01-03 09:40:41 UTC, ...)\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestTranscriptHidesTheLab(t *testing.T) {
 	got := manual.Transcript(
 		[]string{"import.yml", "-i", "/tmp/x/inventory.yml", "--extra-vars=a=b", "-e", "c=d e", "--max-outage=0"},

@@ -17,6 +17,7 @@ import (
 
 	"github.com/pgrun/pgrun/integration/internal/harness"
 	"github.com/pgrun/pgrun/integration/lab"
+	"github.com/pgrun/pgrun/integration/manual"
 )
 
 // TestNewSecrets follows both procedures of docs/secrets.md while a client writes.
@@ -46,7 +47,7 @@ func TestNewSecrets(t *testing.T) {
 	w = d.changeLoginRole(t, w)
 	out := d.followSection(t, "secrets.md", "5. The backups")
 	for _, host := range []string{"backup1", "backup2"} {
-		wantLines(t, "backup-verify.yml", out, host+" the backup ... is good...")
+		harness.Must(t, manual.Compare(host+" the backup ... is good...", out))
 	}
 	finishWithoutErrors(t, w)
 	d.wantPasswordsGone(t, old)
@@ -62,7 +63,7 @@ func buildWithSecrets(t *testing.T, name string, spares ...string) *manualUser {
 	t.Helper()
 	text := string(harness.ReadFile(t, harness.Testdata(t, "secrets.yml")))
 	c := harness.StartLab(t, lab.Config{Name: name, Ready: true, Hosts: append(lab.HostsOf(text), spares...)})
-	d := &manualUser{c, t.TempDir()}
+	d := &manualUser{Cluster: c, binDir: t.TempDir()}
 	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), harness.PostponeBackups(text)))
 	harness.Must(t, os.Symlink(harness.Binary(t), filepath.Join(d.binDir, "pgrun")))
 	config := "User admin\nBatchMode yes\nIdentitiesOnly yes\nIdentityAgent none\nUserKnownHostsFile " + c.Dir +
@@ -88,11 +89,11 @@ func (d *manualUser) followSection(t *testing.T, page, heading string) (out stri
 		t.Fatalf("%s has no section %q", page, heading)
 	}
 	text, _, _ = strings.Cut(text, "\n##")
-	for _, block := range fenced.FindAllStringSubmatch(text, -1) {
-		if block[1] == "diff" {
-			d.applyDiff(t, block[2])
+	for _, block := range manual.Blocks(text) {
+		if block.IsDiff {
+			d.applyDiff(t, block.Text)
 		} else {
-			out += d.runConsole(t, block[2])
+			out += d.runConsole(t, block.Text)
 		}
 	}
 	return out
