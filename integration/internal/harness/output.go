@@ -17,6 +17,9 @@ func (r Result) Output() string {
 // Mentions reports whether the output contains a text, however the screen has laid its sentences out.
 func (r Result) Mentions(text string) bool {
 	out := r.Stdout + r.Stderr
+	if sentence, isEnd := strings.CutSuffix(text, "."); isEnd && strings.Contains(out, sentence+"\n") {
+		return true // a sentence on a line of its own has no full stop
+	}
 	return strings.Contains(out, text) || hasWords(out, text) || hasWords(r.Output(), text)
 }
 
