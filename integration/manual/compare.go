@@ -17,8 +17,8 @@ var (
 	stepHosts  = regexp.MustCompile(`^(changed|to change) [a-z]+0 `)
 	plural     = regexp.MustCompile(`\b(0 [a-z]+)s\b`)
 	elapsed    = regexp.MustCompile(` \(?0s\)?$`)
-	// progress matches the lines that depend on the machine's speed, or on what earlier runs have left to do.
-	progress = regexp.MustCompile(`^PLAY |^  (running|skipped|includes) |^  \d+ steps? (unchanged|skipped)`)
+	// progress matches the lines that only a slow machine prints.
+	progress = regexp.MustCompile(`^  running `)
 )
 
 // normalize removes what differs between two runs: numbers, also in host names, units, and the widths of columns.
@@ -32,7 +32,7 @@ func normalize(line string) string {
 }
 
 // Compare returns an error unless the output has the lines that the manual shows. Numbers may differ, and "..." matches
-// anything. Only a plan must be in order, since hosts work in parallel. Warnings and progress may be missing.
+// anything. The rows of a report, of the warnings and of a table may have another order, since hosts work in parallel.
 func Compare(shown, output string) error {
 	_, err := matchLines(shown, splitLines(output))
 	return err
@@ -46,25 +46,27 @@ func matchLines(shown string, output []string) (map[int]string, error) {
 		all[i] = normalize(line)
 	}
 	unused := slices.Clone(all)
-	heading, next := "", 0
+	heading, afterHeading, afterAll := "", 0, 0
 	for _, line := range unwrap(splitLines(shown)) {
 		if line == "" || line == gap {
 			continue
 		}
-		if section.MatchString(line) {
+		next := afterAll
+		if line[0] != ' ' {
 			heading = line
-		}
-		if !strings.HasPrefix(heading, "PLAN") || line == heading || line[0] != ' ' {
-			next = 0
+		} else if !strings.HasPrefix(heading, "PLAN") && !changeLine.MatchString(line) {
+			next = afterHeading
 		}
 		pattern := regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(normalize(line)), `\.\.\.`, ".*") + "$")
 		at := slices.IndexFunc(unused[next:], func(have string) bool { return have != "" && pattern.MatchString(have) })
 		switch {
 		case at >= 0:
 			matched[next+at], unused[next+at] = line, ""
-			next += at + 1
-		case changeLine.MatchString(line) && slices.ContainsFunc(all, pattern.MatchString): // on one line this time
-		case !progress.MatchString(line) && (heading != "WARNINGS" || line != heading && line[0] != ' '):
+			if afterAll = max(afterAll, next+at+1); line == heading {
+				afterHeading = afterAll
+			}
+		case changeLine.MatchString(line) && afterAll > 0 && pattern.MatchString(all[afterAll-1]): // on one line this time
+		case !progress.MatchString(line):
 			return nil, fmt.Errorf("the output lacks this line of the manual:\n%s", line)
 		}
 	}

@@ -16,7 +16,6 @@ func TestWhatMayDifferBetweenRuns(t *testing.T) {
 		"  changed  db1  x\n  changed  db2  x":       "  changed  backup1 and 5 more  x",
 		"  db1  one\n  lb1  two":                     "  lb1  two\n  db1  one",
 		"...\n  db1  is good: ...\n...":              "first\n  db1  is good: restored\nlast",
-		"PLAY 2: x\nWARNINGS\n  db1  slow\n\nRECAP":  "RECAP",
 		"  running    db1  for a replica\ndone: all": "done: all",
 	} {
 		if err := manual.Compare(shown, output); err != nil {
@@ -27,12 +26,14 @@ func TestWhatMayDifferBetweenRuns(t *testing.T) {
 
 func TestWhatMustNotDiffer(t *testing.T) {
 	for shown, output := range map[string]string{
-		"done: nothing to change in 1 s":     "done: 1 step changed in 1 s",
-		"  db1  started":                     "  lb1  started",
-		"  db1  started\n  db2  started":     "  db1  started",
-		"PLAN: x\n  db2  one\n  db1  two":    "PLAN: x\n  db1  two\n  db2  one",
-		"WARNINGS\n  db1  slow\n...\ndone":   "failed",
-		"WARNINGS\n  db1  slow\nRECAP\n  db": "RECAP",
+		"done: nothing to change in 1 s":       "done: 1 step changed in 1 s",
+		"  db1  started":                       "  lb1  started",
+		"  db1  started\n  db2  started":       "  db1  started",
+		"PLAN: x\n  db2  one\n  db1  two":      "PLAN: x\n  db1  two\n  db2  one",
+		"WARNINGS\n  db1  slow\nRECAP":         "RECAP",
+		"done\nRECAP":                          "RECAP\ndone",
+		"  changed  db1  a\n  changed  db1  b": "  changed  db1  b\n  changed  db1  a",
+		"WARNINGS\n  db1  slow\nRECAP\n  db":   "RECAP",
 	} {
 		if manual.Compare(shown, output) == nil {
 			t.Errorf("%q passes for %q", output, shown)
