@@ -146,7 +146,8 @@ func (l *link) removeFrom(ctx context.Context, s *session) error {
 		return nil // a later import unblocks the database
 	}
 	if len(unblock) > 0 {
-		l.note(fmt.Sprintf("%s keeps blocking connections on %s. To open it, as %s: BEGIN READ WRITE; %s; COMMIT;",
+		l.note(fmt.Sprintf("%s keeps blocking connections on %s. Its sequences may be behind its rows, so advance them "+
+			"before you write there. To open it, as %s: BEGIN READ WRITE; %s; COMMIT;",
 			l.database, s.name, s.server.User, strings.Join(unblock, "; ")))
 	}
 	return s.exec(ctx, "DROP SCHEMA IF EXISTS pgrun_import CASCADE")
