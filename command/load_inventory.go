@@ -33,7 +33,8 @@ func (p *program) loadInventory(c *cli.Context, o inventory.Options) (*inventory
 	if checkTrust(c, "", inv.Files, problems); problems.Count() > 0 { // a login runs the inventory's ProxyCommand
 		return inv, problems
 	}
-	p.printNotes([]string{fmt.Sprintf("EC2 is unavailable in %s: asking the other hosts for its instances", gaps[0].Region)})
+	p.printNotes([]string{fmt.Sprintf("EC2 is unavailable in %s: asking the other hosts for its instances",
+		gaps[0].Region)})
 	if err := p.askForLostRegions(c, inv); err != nil {
 		warnf(c, "no host could be asked: %v", err)
 		return inv, problems

@@ -37,7 +37,8 @@ import (
 const exitUnknown = 127
 
 func allCommands() []helper.Command {
-	return slices.Concat(archive.Commands(), backup.Commands(), balancer.Commands(), metrics.Commands(), upgrade.Commands(),
+	return slices.Concat(archive.Commands(), backup.Commands(), balancer.Commands(), metrics.Commands(),
+		upgrade.Commands(),
 		region.Commands(), walscan.Commands(), clonesource.Commands(), ldapwatch.Commands(),
 		[]helper.Command{inert.Make(), prefetch.Batch(), replica.CopyLeader(), logstream.Command(),
 			memory.FitKernel(), memory.FitPatroni(), upkeep.Command(),

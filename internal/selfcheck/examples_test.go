@@ -118,7 +118,8 @@ func withSecrets(t *testing.T, text []byte) string {
 	dir := t.TempDir()
 	copied := filepath.Join(dir, "inventory.yml")
 	files := map[string][]byte{copied: text}
-	for _, name := range []string{"superuser", "replication", "rewind", "restapi", "app", "statistics", "pooler", "pacemaker", "backups", "monitor"} {
+	for _, name := range []string{"superuser", "replication", "rewind", "restapi", "app", "statistics", "pooler",
+		"pacemaker", "backups", "monitor"} {
 		files[filepath.Join(dir, "secrets", name)] = []byte("secret of " + name + "\n")
 	}
 	for _, name := range []string{"ca", "next", "paris/ca", "milan/ca"} {

@@ -7,8 +7,8 @@ import (
 	"sync"
 )
 
-// runInParallel runs all functions concurrently and waits for them. It returns the first error in argument order, regardless of
-// timing. A panic is re-raised in the caller's goroutine, where the engine reports it.
+// runInParallel runs all functions concurrently and waits for them. It returns the first error in argument order,
+// regardless of timing. A panic is re-raised in the caller's goroutine, where the engine reports it.
 func runInParallel(calls ...func() error) error {
 	errs, panics := make([]error, len(calls)), make([]string, len(calls))
 	var all sync.WaitGroup

@@ -198,7 +198,8 @@ func TestRestoreThatLacksItsBackup(t *testing.T) {
 	}
 	do("finish")
 	target, _ := c.Target(t, "db1", "pgbackrest", h, false)
-	if err := restorestate.Refuse(t.Context(), h.Send, target.View); err != nil || !strings.Contains(store.Value(planKey), "followed") {
+	if err := restorestate.Refuse(t.Context(), h.Send, target.View); err != nil ||
+		!strings.Contains(store.Value(planKey), "followed") {
 		t.Errorf("%v, %s", err, store.Value(planKey))
 	}
 	h.ClearLog()

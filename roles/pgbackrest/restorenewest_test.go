@@ -108,7 +108,8 @@ func TestUndoReportsWritesToRestoredData(t *testing.T) {
 func TestUndoIsAdvisedWithoutTheHost(t *testing.T) {
 	c, _, h := restoreFixture(t, `{"host":"db9","target":"all that was archived","replaced":true}`)
 	target, _ := c.Target(t, "db1", "pgbackrest", h, false)
-	if err := restorestate.Look(t.Context(), h.Send, target.View); !runner.IsRefused(err) || !strings.Contains(err.Error(), "restore-undo.yml") {
+	if err := restorestate.Look(t.Context(), h.Send, target.View); !runner.IsRefused(err) ||
+		!strings.Contains(err.Error(), "restore-undo.yml") {
 		t.Error(err)
 	}
 }

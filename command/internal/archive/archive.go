@@ -30,7 +30,8 @@ type Manifest struct {
 	Sources  []string `json:"sources"`            // the values of -i
 	Playbook string   `json:"playbook,omitempty"` // the playbook directory, whose group_vars take precedence
 
-	// Ages dates each file, and Changed the last change of any file, or the deletion of one. Before 0.7.0 both are missing.
+	// Ages dates each file, and Changed the last change of any file, or the deletion of one. Before 0.7.0 both are
+	// missing.
 	Ages    map[string]revision.Age `json:"ages,omitempty"`
 	Changed int64                   `json:"changed,omitempty"`
 }

@@ -88,7 +88,9 @@ func (l *Lookup) ListCopies(exceptRegion string, ids []string) (copies []Copy) {
 	defer l.mu.Unlock()
 	for key, answer := range l.fresh {
 		if key.Region != exceptRegion {
-			records := slices.DeleteFunc(slices.Clone(answer.Records), func(r Record) bool { return !slices.Contains(ids, r.ID) })
+			records := slices.DeleteFunc(slices.Clone(answer.Records), func(r Record) bool {
+				return !slices.Contains(ids, r.ID)
+			})
 			copies = append(copies, Copy{key.Region, Answer{Asked: answer.Asked, Query: answer.Query, Records: records}})
 		}
 	}
@@ -99,7 +101,8 @@ func (l *Lookup) ListCopies(exceptRegion string, ids []string) (copies []Copy) {
 // instances with one name or address, it keeps that of the newer copy.
 func (r Roster) MergeCopies(gap Gap) (merged Answer) {
 	taken := map[string]bool{}
-	for _, c := range slices.SortedFunc(maps.Values(gap.Copies), func(a, b Answer) int { return b.Asked.Compare(a.Asked) }) {
+	newestFirst := func(a, b Answer) int { return b.Asked.Compare(a.Asked) }
+	for _, c := range slices.SortedFunc(maps.Values(gap.Copies), newestFirst) {
 		merged.Asked = cmp.Or(merged.Asked, c.Asked)
 		for _, record := range c.Records {
 			if name, address := r.Name(record.Instance), record.Address.String(); record.Listed && !taken[name] &&

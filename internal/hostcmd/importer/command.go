@@ -24,7 +24,8 @@ const (
 	CheckStep Operation = "review" // checks whether the next step of an open import can run
 )
 
-// PrepareTakeover prepares the copy for clients without the source. InspectCommand shows its plan, and WorkCommand does it.
+// PrepareTakeover prepares the copy for clients without the source. InspectCommand shows its plan, and
+// WorkCommand does it.
 const PrepareTakeover Operation = "salvage"
 
 // The operations of WorkCommand.

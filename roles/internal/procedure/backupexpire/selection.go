@@ -1,5 +1,5 @@
-// Package backupexpire deletes backups on demand, for backup-expire.yml. It selects them, works out which moments are lost
-// with them, has `pgbackrest expire` delete them, and compares the result with the plan.
+// Package backupexpire deletes backups on demand, for backup-expire.yml. It selects them, works out which moments are
+// lost with them, has `pgbackrest expire` delete them, and compares the result with the plan.
 package backupexpire
 
 import (

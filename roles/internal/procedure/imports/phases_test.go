@@ -54,7 +54,8 @@ func TestOnlyOneOfTwoRunsChangesThePhase(t *testing.T) {
 }
 
 func TestALaterPlayRefusesAnotherStateThanItsPlanSaw(t *testing.T) {
-	for _, later := range []string{importstate.Begin, importstate.Copy, importstate.Switch, importstate.Undo, importstate.Clean} {
+	for _, later := range []string{importstate.Begin, importstate.Copy, importstate.Switch, importstate.Undo,
+		importstate.Clean} {
 		target, h, read := startFollowing(t)
 		actions := map[string]runner.Action{}
 		for _, action := range (imports.Import{Run: &imports.Run{}}).Actions() {

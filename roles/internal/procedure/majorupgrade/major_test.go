@@ -21,7 +21,9 @@ import (
 const journalKey = "/pgrun/orders/restore"
 
 // newInterrupted returns a cluster with an open upgrade from 15 to 17, and its member db1, whose Patroni has stopped.
-func newInterrupted(step string, phase upgradestate.Phase, kept string) (roletest.Cluster, *etcdtest.Cluster, *fake.Host) {
+func newInterrupted(
+	step string, phase upgradestate.Phase, kept string,
+) (roletest.Cluster, *etcdtest.Cluster, *fake.Host) {
 	c := roletest.Cluster{Name: "orders", Registry: runner.Registry{
 		{Name: "cluster", New: cluster.New}, {Name: "pki", New: pki.New},
 		{Name: "etcd", Group: "etcd", New: etcd.New, Reads: []string{"pki"}},

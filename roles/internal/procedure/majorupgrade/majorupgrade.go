@@ -1,4 +1,5 @@
-// Package majorupgrade upgrades a cluster to another major version of PostgreSQL with pg_upgrade --link, and rolls it back.
+// Package majorupgrade upgrades a cluster to another major version of PostgreSQL with pg_upgrade --link, and rolls it
+// back.
 //
 // Until the leader marks the upgrade as committed in the procedure state, any member can make the whole cluster roll
 // back to the old data, whose tables are still unchanged. Only two things in the leader's old data have changed by
@@ -57,7 +58,8 @@ func (u Upgrade) Actions() []runner.Action {
 		{Name: upgradestate.Stop, Do: u.withRollback((*job).stopLeader)},
 		{Name: upgradestate.Convert, Do: u.withRollback((*job).convertData)},
 		{Name: upgradestate.Link, Do: u.withRollback((*job).prepareLink)},
-		{Name: upgradestate.Lead, Do: u.inPhases((*job).startNewLeader, upgradestate.Begun, upgradestate.Committed, upgradestate.Upgraded,
+		{Name: upgradestate.Lead, Do: u.inPhases((*job).startNewLeader, upgradestate.Begun, upgradestate.Committed,
+			upgradestate.Upgraded,
 			upgradestate.Finishing)},
 		{Name: upgradestate.Return, Do: u.inPhases((*job).rollBackLeader, upgradestate.Begun, upgradestate.Returning)},
 		{Name: upgradestate.Rejoin, Do: u.inPhases((*job).rollBackReplica, upgradestate.Begun, upgradestate.Returning)},

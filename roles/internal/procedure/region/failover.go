@@ -59,7 +59,8 @@ func refuseWriter(source, member, to string) error {
 }
 
 func (j *job) checkSourceLost(ctx context.Context) error {
-	if err := errors.Join(j.refuseOpen(regionstate.Switchover, regionstate.Failover), CheckFence(ctx, j.Observer)); err != nil {
+	open := j.refuseOpen(regionstate.Switchover, regionstate.Failover)
+	if err := errors.Join(open, CheckFence(ctx, j.Observer)); err != nil {
 		return err
 	}
 	if !j.side.Standby() {

@@ -40,10 +40,11 @@ func (g Region) Actions() []runner.Action {
 	failover := declareOverride(regionstate.Rejoin, ignoreFailover(),
 		"give up the commits of a stopped cluster that has taken over")
 	return append([]runner.Action{
-		{Name: regionstate.Switchable, Unanimous: true, Do: g.readAction((*job).checkSwitchover), Takes: []runner.Variable{to, {
-			Name: "checkpoint", Form: "LSN", Valid: validCheckpoint,
-			What: "the latest checkpoint location of a stopped source that pgrun does not manage",
-		}, ifLost, backups}},
+		{Name: regionstate.Switchable, Unanimous: true, Do: g.readAction((*job).checkSwitchover),
+			Takes: []runner.Variable{to, {
+				Name: "checkpoint", Form: "LSN", Valid: validCheckpoint,
+				What: "the latest checkpoint location of a stopped source that pgrun does not manage",
+			}, ifLost, backups}},
 		{Name: regionstate.Prepare, Do: g.writeAction((*job).prepareSwitchover)},
 		{Name: regionstate.Demote, Do: g.duringProcedure(regionstate.Switchover, (*job).demoteSource)},
 		{Name: regionstate.Promote, Do: g.duringProcedure(regionstate.Switchover, (*job).promoteStandby)},

@@ -130,8 +130,8 @@ func (j *job) beginRejoin(ctx context.Context) error {
 	if err := j.refuseWithoutPrimary(queryPartner(ctx, j, j.Observer)); err != nil {
 		return err
 	}
-	return j.Ensure(ctx, j.beginProcedure(regionstate.Rejoin, regionstate.Begin, j.Cluster+" is being made the standby of "+
-		partnerName(j.View)))
+	return j.Ensure(ctx, j.beginProcedure(regionstate.Rejoin, regionstate.Begin,
+		j.Cluster+" is being made the standby of "+partnerName(j.View)))
 }
 
 func (j *job) renewSlot(ctx context.Context) error {

@@ -25,7 +25,8 @@ func (w *world) loseLeader() *server {
 }
 
 func (w *world) recoverQuorum(args ...string) outcome {
-	return w.runActions([]string{recoverquorum.Check, recoverquorum.Plan, recoverquorum.Start, recoverquorum.Promote, recoverquorum.Serve}, args)
+	return w.runActions([]string{recoverquorum.Check, recoverquorum.Plan, recoverquorum.Start, recoverquorum.Promote,
+		recoverquorum.Serve}, args)
 }
 
 func TestSurvivorIsPromoted(t *testing.T) {

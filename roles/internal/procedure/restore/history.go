@@ -38,7 +38,8 @@ func (j *job) reserveTimeline(ctx context.Context, h modules.Host, name string) 
 	private := modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o600}
 	found, err := j.fetchFromArchive(ctx, h, name, wal+name)
 	if err == nil && !found {
-		err = h.WriteFile(ctx, modules.Content{Path: wal + name, Data: []byte("1\t0/1\ta restore that was given up\n"), Attributes: private})
+		err = h.WriteFile(ctx, modules.Content{Path: wal + name, Data: []byte("1\t0/1\ta restore that was given up\n"),
+			Attributes: private})
 	}
 	if err != nil {
 		return err

@@ -94,7 +94,8 @@ func Replace(ctx context.Context, t *runner.Target) error {
 
 // swapStep moves the old data aside and the restored data into its place.
 func (j *job) swapStep() modules.Module {
-	return modules.Func{Name: "restored data in " + j.server.Data, Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+	name := "restored data in " + j.server.Data
+	return modules.Func{Name: name, Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		restored, err := modules.Lookup(ctx, r, j.restoredDir())
 		if err != nil {
 			return nil, err
@@ -146,7 +147,8 @@ func (j *job) moveAside(ctx context.Context, h modules.Host) error {
 }
 
 func moveDir(ctx context.Context, h modules.Host, from, to string) error {
-	if _, err := h.Exec(ctx, modules.Command{Argv: []string{"mv", "--no-target-directory", "--no-clobber", from, to}}); err != nil {
+	mv := modules.Command{Argv: []string{"mv", "--no-target-directory", "--no-clobber", from, to}}
+	if _, err := h.Exec(ctx, mv); err != nil {
 		return err
 	}
 	left, err := modules.Lookup(ctx, h, from)

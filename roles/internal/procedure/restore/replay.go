@@ -248,7 +248,8 @@ func (j *job) explainReplay(err error) error {
 		unreached = j.target.unreachedAdvice("Run clone.yml")
 	}
 	if IsTargetUnreached(err) {
-		return modules.Hint(fmt.Errorf("the archive ended before %s", j.target.text), "the cluster has not been touched, and %s", unreached)
+		return modules.Hint(fmt.Errorf("the archive ended before %s", j.target.text),
+			"the cluster has not been touched, and %s", unreached)
 	}
 	return modules.Hint(err, "the cluster has not been touched; if WAL could not be restored because the repository "+
 		"failed, run this again; if the target was not reached, %s", unreached)

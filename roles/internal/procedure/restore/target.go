@@ -227,13 +227,15 @@ func (t target) unreachedAdvice(again string) string {
 		return "the archive has nothing on timeline " + t.timeline + " that was committed after that time. " + again +
 			" with -e latest=true -e timeline=" + t.timeline + ", which restores all of it"
 	case t.kind == "time":
-		return "the archive has nothing that was committed after that time, or lacks WAL before it. " + again + " with -e latest=true, which restores everything that was archived; " +
+		return "the archive has nothing that was committed after that time, or lacks WAL before it. " + again +
+			" with -e latest=true, which restores everything that was archived; " +
 			"or, if WAL is missing, with -e latest=incomplete -e set=LABEL, which restores from that backup up to the gap"
 	case t.kind == "default":
 		return "WAL is missing in the archive; run backup.yml and then run this again, so that the restore starts from " +
 			"the new backup"
 	case t.kind == "lsn":
-		return "the archive does not reach that position. " + again + " with -e latest=true, which restores everything that was archived"
+		return "the archive does not reach that position. " + again +
+			" with -e latest=true, which restores everything that was archived"
 	}
 	return "the target is not in the archive, or it is older than the backup from which the restore started. " +
 		again + " with another target, or choose an older backup with -e set=LABEL (" + repo.Lists + ")"

@@ -45,7 +45,8 @@ func (j *job) rollbackTimelineSteps(ctx context.Context) ([]modules.Module, erro
 		program.Install(),
 		j.skipTimelines(on),
 		modules.File{Path: j.server.Data + "/standby.signal", Absent: true},
-		modules.File{Path: j.server.Data + "/recovery.signal", Attributes: modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o600}},
+		modules.File{Path: j.server.Data + "/recovery.signal", Attributes: modules.Attributes{Owner: postgres.Superuser,
+			Group: postgres.Superuser, Mode: 0o600}},
 		j.endOfRecovery(func(ctx context.Context, h modules.Host) error {
 			settings := map[string]string{"recovery_target_timeline": strconv.Itoa(on), "restore_command": command}
 			if err := j.startPromotion(ctx, h, j.server.Data, settings); err != nil {

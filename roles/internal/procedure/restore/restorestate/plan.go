@@ -1,6 +1,6 @@
-// Package restorestate records in etcd that a cluster is being restored from a backup, so that every host and every later
-// run can see this. No other run may start a member meanwhile, because that member would become the leader with the old
-// data.
+// Package restorestate records in etcd that a cluster is being restored from a backup, so that every host and every
+// later run can see this. No other run may start a member meanwhile, because that member would become the leader with
+// the old data.
 package restorestate
 
 import (
