@@ -27,7 +27,7 @@ var (
 	// roleAPIChange matches apidiff's messages about Name, New and Role, and about Role's fields and methods.
 	roleAPIChange = regexp.MustCompile(`^(\(\*)?(Name|New|Role)\b|method set of \*?Role\b`)
 	typeChange    = regexp.MustCompile(`: changed from (.+) to (.+)$`)
-	internalPath  = regexp.MustCompile(`/internal/(\w+/)*`)
+	internalPath  = regexp.MustCompile(`(/\w+)*/internal/(\w+/)*`)
 )
 
 // readPublicPackages returns the packages listed in the table of a page.

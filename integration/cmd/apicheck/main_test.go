@@ -81,6 +81,8 @@ func TestOnlyAnInternalTypeMayMove(t *testing.T) {
 		"P.T: changed from *m/internal/tasks.Play to m/internal/ansible/tasks.Play":  false,
 		"P.T: changed from *m/internal/tasks.Play to *m/internal/tasks.Book":         false,
 		"P.T: changed from *m/tasks.Play to *m/ansible/tasks.Play":                   false,
+		"P.T: changed from *m/a/b/internal/tasks.Play to *m/a/internal/tasks.Play":   true,
+		"P.T: changed from *m/a/tasks.Play to *m/a/internal/tasks.Play":              false,
 		"P.T: removed": false,
 	} {
 		if got := isInternalMove(message); got != want {
