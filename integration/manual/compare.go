@@ -57,20 +57,35 @@ func matchLines(shown string, output []string) (map[int]string, error) {
 		} else if !strings.HasPrefix(heading, "PLAN") && !changeLine.MatchString(line) {
 			next = afterHeading
 		}
-		pattern := regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(normalize(line)), `\.\.\.`, ".*") + "$")
-		at := slices.IndexFunc(unused[next:], func(have string) bool { return have != "" && pattern.MatchString(have) })
+		want := normalize(line)
+		at := slices.IndexFunc(unused[next:], func(have string) bool { return have != "" && matches(want, have) })
 		switch {
 		case at >= 0:
 			matched[next+at], unused[next+at] = line, ""
 			if afterAll = max(afterAll, next+at+1); line == heading {
 				afterHeading = afterAll
 			}
-		case changeLine.MatchString(line) && afterAll > 0 && pattern.MatchString(all[afterAll-1]): // on one line this time
+		case changeLine.MatchString(line) && afterAll > 0 && matches(want, all[afterAll-1]): // on one line this time
 		case !progress.MatchString(line):
 			return nil, fmt.Errorf("the output lacks this line of the manual:\n%s", line)
 		}
 	}
 	return matched, nil
+}
+
+// matches reports whether a line equals a pattern, in which "..." stands for any text.
+func matches(pattern, line string) bool {
+	head, tail, hasGap := strings.Cut(pattern, gap)
+	if !hasGap {
+		return line == pattern
+	}
+	rest, hasHead := strings.CutPrefix(line, head)
+	for i := 0; hasHead && i <= len(rest); i++ {
+		if matches(tail, rest[i:]) {
+			return true
+		}
+	}
+	return false
 }
 
 // unwrap joins the lines that wrapRemarks has broken.
