@@ -87,10 +87,15 @@ func (c *Cluster) Site(t *testing.T, args ...string) Result {
 	return Run(t, append([]string{"site.yml", "-i", c.Inventory(), "--output", "json"}, args...)...)
 }
 
-// Exec runs a command on a host, bypassing pgrun and sshd.
+// execTimeout ends a command that hangs, so that the test fails with that command and its hosts' logs.
+const execTimeout = 11 * time.Minute // some tests wait ten minutes for a host's lock
+
+// Exec runs a command on a host, bypassing pgrun and sshd. It fails the test after execTimeout.
 func Exec(t *testing.T, h *lab.Host, argv ...string) string {
 	t.Helper()
-	out, err := h.Exec(t.Context(), argv...)
+	ctx, cancel := context.WithTimeout(t.Context(), execTimeout)
+	defer cancel()
+	out, err := h.Exec(ctx, argv...)
 	if err != nil {
 		t.Fatalf("%s: %v", h.Name, err)
 	}
