@@ -123,6 +123,21 @@ func TestExecKeepsHeadAndTail(t *testing.T) {
 	}
 }
 
+// SHOW CLIENTS prints more than 1 MiB for about 5,000 clients.
+func TestTablesOfPgBouncersConsoleAreWhole(t *testing.T) {
+	h, root := newRootedHost(t)
+	const row, clients = "C,app,app,none,active,10.0.0.9,40000,10.0.0.21,6432\n", 50_000
+	psql := filepath.Join(root, "psql")
+	must(t, os.WriteFile(psql, []byte("#!/bin/sh\ncat <<END\n"+strings.Repeat(row, clients)+"END\n"), 0o755))
+	result, err := h.Query(t.Context(), modules.Command{Argv: []string{
+		psql, "-X", "-q", "-w", "--csv", "-h", "/run/pgbouncer", "-p", "6432", "-d", "pgbouncer", "-c", "SHOW CLIENTS",
+	}})
+	must(t, err)
+	if got := strings.Count(string(result.Stdout), row); got != clients {
+		t.Errorf("%d of %d rows", got, clients)
+	}
+}
+
 func TestExecDoesNotWaitForADaemon(t *testing.T) {
 	h, _ := newRootedHost(t)
 	// The daemon outlives go test's timeout, so waiting for it would hang the test.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -26,7 +27,7 @@ type streams struct {
 }
 
 func openStreams(c modules.Command) (*streams, error) {
-	s := &streams{whole: c.Verbatim, hasRows: c.IsScript()}
+	s := &streams{whole: c.Verbatim, hasRows: printsRows(c)}
 	var err error
 	if s.in, err = openStdin(c.Stdin); err != nil {
 		return nil, err
@@ -47,6 +48,9 @@ func openStreams(c modules.Command) (*streams, error) {
 	}
 	return s, nil
 }
+
+// printsRows reports whether a command is psql, with a script or on PgBouncer's console.
+func printsRows(c modules.Command) bool { return c.IsScript() || slices.Contains(c.Argv, "--csv") }
 
 func openStdin(stdin []byte) (*os.File, error) {
 	if len(stdin) == 0 {

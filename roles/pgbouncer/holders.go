@@ -40,7 +40,7 @@ func (counts holderCounts) addClients(table []byte) {
 	header, _ := reader.Read() // the next row fails too
 	for {
 		row, err := reader.Read()
-		if err != nil { // the end, or where the output was truncated
+		if err != nil { // the end
 			return
 		}
 		client := map[string]string{}
