@@ -23,6 +23,11 @@ func hostFaults() []fault {
 			bound: harness.FailoverGap + harness.FailoverGapWithEtcd},
 		{name: "leader frozen", do: freezeHost, code: harness.ExitUnreachable, undo: thawHost, bound: harness.FailoverGap +
 			harness.FailoverGapWithEtcd},
+		// No run during these two faults: over such a link, SSH has no predictable end.
+		{name: "leader loses ever more packets", do: worsenLink, undo: repairLinks, skipRun: true,
+			bound: harness.FailoverGap + harness.FailoverGapWithEtcd + 2*lossStep},
+		{name: "leader killed while both replicas lose packets", do: killBesideLossyLinks, undo: repairLinksAndStart,
+			skipRun: true, bound: harness.FailoverGap + harness.FailoverGapWithEtcd},
 		{name: "power failure, and the old leader comes last", do: powerFailure, code: harness.ExitUnreachable,
 			undo: restorePower, bound: 75 * time.Second},
 	}
@@ -31,6 +36,11 @@ func hostFaults() []fault {
 // cutOff partitions a host from the other members only. It returns once another member is the leader.
 func cutOff(t *testing.T, c *faultLab, h *lab.Host) {
 	setPartition(t, c, h, "--insert")
+	awaitSuccessor(t, c, h)
+}
+
+// awaitSuccessor waits until another member than h is the leader, and the client writes again.
+func awaitSuccessor(t *testing.T, c *faultLab, h *lab.Host) {
 	harness.Eventually(t, time.Minute, func(ctx context.Context) error {
 		for _, other := range c.otherDatabases(h) {
 			out, err := other.Exec(ctx, "runuser", "-u", "postgres", "--", "psql", "-XAtqc", "select pg_is_in_recovery()")
