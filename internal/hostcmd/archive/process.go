@@ -86,6 +86,8 @@ func runUntil(isOverdue func() bool, argv ...string) int {
 	}
 }
 
+func neverOverdue() bool { return false }
+
 // captureOutput returns a program's standard output, even if it fails.
 func captureOutput(argv ...string) []byte {
 	out, _ := exec.Command(argv[0], argv[1:]...).Output()

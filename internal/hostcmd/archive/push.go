@@ -28,7 +28,7 @@ func (a *archiver) pushFile(file string) error {
 	case len(a.Repositories) > 1:
 		return a.pushAll(file, !absolute && a.diskFull())
 	case absolute: // the queue limit only protects a leader's disk
-		return toError(a.newSender(func() bool { return false }, "--reset-archive-push-queue-max").sendFile(file))
+		return toError(a.newSender(neverOverdue, "--reset-archive-push-queue-max").sendFile(file))
 	}
 	return a.pushOne(file)
 }
@@ -71,9 +71,10 @@ func (a *archiver) archivePush(file string, options ...string) error {
 // newSender returns the sender for the only repository.
 func (a *archiver) newSender(isOverdue func() bool, options ...string) sender {
 	argv := []string{"pgbackrest", "archive-push", "--stanza=" + a.Stanza}
-	return sender{archiver: a, to: a.Repositories[0], spool: a.Spool, argv: argv, push: func(file string) int {
-		return runUntil(isOverdue, slices.Concat(argv, options, []string{file})...)
-	}}
+	return sender{
+		archiver: a, to: a.Repositories[0], spool: a.Spool, lockDir: a.Locks, argv: argv,
+		asyncArgv: slices.Concat(argv, options), isOverdue: isOverdue,
+	}
 }
 
 // diskFull reports whether the WAL disk is nearly full and a file has waited ten minutes to be archived.

@@ -143,11 +143,14 @@ func (f *fanOut) senderTo(r Repository) sender {
 		wait = "15"
 	}
 	argv := []string{"pgbackrest", "--config=" + r.Config(), "--stanza=" + f.Stanza, "--archive-timeout=" + wait}
-	s := sender{archiver: f.archiver, to: r, spool: f.spoolPath(r), argv: slices.Concat(argv, []string{"archive-push"})}
+	s := sender{
+		archiver: f.archiver, to: r, spool: f.spoolPath(r), lockDir: f.Locks + "/" + r.Name,
+		argv: slices.Concat(argv, []string{"archive-push"}), isOverdue: neverOverdue,
+	}
 	if os.Getenv(asyncVariable) != "n" { // async mode archives the whole queue, which refuseDiverged may forbid
 		argv = append(argv, "--spool-path="+s.spool)
 	}
-	s.push = func(file string) int { return runCommand(slices.Concat(argv, []string{"archive-push", file})...) }
+	s.asyncArgv = slices.Concat(argv, []string{"archive-push"})
 	return s
 }
 

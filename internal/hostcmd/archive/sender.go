@@ -14,10 +14,11 @@ import (
 // would wait in vain for as long as a duplicate is queued before it.
 type sender struct {
 	*archiver
-	to    Repository
-	spool string                // pgBackRest's spool-path
-	argv  []string              // pgbackrest archive-push, with the options that choose the repository
-	push  func(file string) int // runs the asynchronous archive-push
+	to             Repository
+	spool, lockDir string      // pgBackRest's spool-path and lock-path
+	argv           []string    // pgbackrest archive-push, with the options that choose the repository
+	asyncArgv      []string    // the same, with the options of the asynchronous push
+	isOverdue      func() bool // see runUntil
 }
 
 func isHistory(file string) bool { return strings.HasSuffix(file, ".history") }
@@ -70,9 +71,9 @@ func (s sender) pushOrAccept(file string) int {
 }
 
 // sentMarker returns the path of pgBackRest's status file for a queued file that the repository has.
-func (s sender) sentMarker(name string) string {
-	return s.spool + "/archive/" + s.Stanza + "/out/" + name + ".ok"
-}
+func (s sender) sentMarker(name string) string { return s.statusDir() + name + ".ok" }
+
+func (s sender) statusDir() string { return s.spool + "/archive/" + s.Stanza + "/out/" }
 
 // lacksFile reports whether a queued file has yet to be sent. History files are left to sendFile, after refuseStray.
 func (s sender) lacksFile(name string) bool {
