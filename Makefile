@@ -134,15 +134,16 @@ test-all: $(if $(LIST),,bin/pgrun docker)
 groups:
 	@$(GO) run ./integration/cmd/queue -groups
 
-# Times, on a machine that does nothing else: the table of speeds, then the tests of the gate and of the upgrade's gap,
-# with their budgets enforced. With GROUP, the budgets of those groups instead.
+# Times, on a machine that does nothing else: the table of speeds, then the labs that have a budget or a figure in the
+# manual. With GROUP, only those groups and tests.
+BENCH_LABS := bench large TestStatusAtScale TestLargeArchive TestMajorUpgradeOfManyTables TestLifecycle
 bench: bin/pgrun docker
 ifeq ($(GROUP),)
 	@# A missed budget must not hide the later figures.
 	@status=0; \
 	$(GO) test -run '^$$' -bench . -benchtime 3x ./command ./runner/report || status=1; \
 	$(GO) test -timeout 60m -tags bench -count 1 -v -run TestBench ./integration/tests/bench || status=1; \
-	$(MAKE) --no-print-directory bench GROUP="gate subscribers pooled bench" || status=1; \
+	$(MAKE) --no-print-directory bench GROUP="$(BENCH_LABS)" || status=1; \
 	exit $$status
 else
 	@PGRUN_BENCH=1 $(MAKE) --no-print-directory test-all LABS=1 TIMEOUT=3h AGAIN=1 RESULTS=bin/bench

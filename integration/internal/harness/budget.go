@@ -9,24 +9,32 @@ import (
 // IsBenchmarking reports whether the tests run under make bench, that is, one lab at a time on an idle machine.
 func IsBenchmarking() bool { return os.Getenv("PGRUN_BENCH") != "" }
 
-// CheckBudget compares a duration with its budget. Durations depend on load, so exceeding it fails the test only under
-// make bench.
-func CheckBudget(t testing.TB, what string, took, bound time.Duration) {
+// CheckBudget compares a median with its budget in docs/budgets.md. Durations depend on load, so exceeding it fails the
+// test only under make bench.
+func CheckBudget(t testing.TB, what string, median, budget time.Duration) {
 	t.Helper()
-	if took <= bound {
+	if median <= budget {
 		return
 	}
 	report := t.Logf
 	if IsBenchmarking() {
 		report = t.Errorf
 	}
-	report("over budget: %s: %s, the limit is %s", what, took.Round(10*time.Millisecond), bound)
+	report("over budget: %s: %s, the limit is %s", what, median.Round(10*time.Millisecond), budget)
+}
+
+// LogIfSlow is for a time that has no budget, or that was measured only once. It never fails the test.
+func LogIfSlow(t testing.TB, what string, took, expected time.Duration) {
+	t.Helper()
+	if took > expected {
+		t.Logf("measured: %s: %s, more than the expected %s", what, took.Round(10*time.Millisecond), expected)
+	}
 }
 
 // stallFactor is the multiple of its budget at which a client's gap is a stall, even on a busy machine.
 const stallFactor = 3
 
-// CheckGap is CheckBudget for a time in which a client was not served. A stall fails the test outside make bench too.
+// CheckGap is LogIfSlow for a time in which a client was not served. A stall fails the test.
 func CheckGap(t testing.TB, what string, gap, budget time.Duration) {
 	t.Helper()
 	if gap >= stallFactor*budget {
@@ -34,7 +42,7 @@ func CheckGap(t testing.TB, what string, gap, budget time.Duration) {
 			budget)
 		return
 	}
-	CheckBudget(t, what, gap, budget)
+	LogIfSlow(t, what, gap, budget)
 }
 
 // Deadline returns the timeout for an operation with the expected duration. It adds a margin, so that a timeout

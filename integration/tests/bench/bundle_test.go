@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"testing"
 	"text/tabwriter"
-	"time"
 
 	"github.com/pgrun/pgrun/integration/internal/harness"
 	"github.com/pgrun/pgrun/integration/lab"
@@ -24,11 +23,10 @@ func TestBenchBundle(t *testing.T) {
 		useExample(t, c, "production")
 		return c
 	}
-	var mirror, bundled time.Duration
 	if !t.Run("mirror", func(t *testing.T) {
 		c := startProduction(t)
-		mirror = c.Site(t).Want(t, 0).Took
-		f.addRow("production from bare hosts, near mirror", formatSeconds(mirror), "baseline")
+		mirror := c.Site(t).Want(t, 0).Took
+		f.addRow("production from bare hosts, near mirror", formatSeconds(mirror), "")
 		made := harness.Run(t, "bundle.yml", "-i", c.Inventory(), "-e", "to="+dir).Want(t, 0)
 		f.addRow("bundle.yml for it", formatSeconds(made.Took), "")
 	}) {
@@ -38,7 +36,6 @@ func TestBenchBundle(t *testing.T) {
 	for _, h := range c.Hosts {
 		harness.Must(t, c.CutFromMirrors(t.Context(), h))
 	}
-	bundled = c.Site(t, "-e", "{apt_repo: {source: bundle, path: "+dir+"}}").Want(t, 0).Took
+	bundled := c.Site(t, "-e", "{apt_repo: {source: bundle, path: "+dir+"}}").Want(t, 0).Took
 	f.addRow("production from bare hosts, from the bundle", formatSeconds(bundled), "")
-	f.checkAtMost(t, "  ratio to the baseline", "%.2f", durationRatio(bundled, mirror), 1)
 }

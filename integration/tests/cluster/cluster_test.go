@@ -45,10 +45,10 @@ func TestCluster(t *testing.T) {
 	}
 }
 
-// checkRoundTrips checks that a run with nothing to do stays within its budget of network round trips.
+// checkRoundTrips counts the network round trips of a run with nothing to do. TestBench enforces their budget.
 func checkRoundTrips(t *testing.T, c *harness.Cluster) {
 	n := c.CountRoundTrips(t)
 	t.Logf("measured: round trips of a second run: %.1f (allowed %d)", n, harness.MaxRoundTrips)
-	harness.CheckBudget(t, "time in round trips", time.Duration(n*float64(harness.RoundTrip)),
+	harness.LogIfSlow(t, "time in round trips", time.Duration(n*float64(harness.RoundTrip)),
 		harness.MaxRoundTrips*harness.RoundTrip)
 }

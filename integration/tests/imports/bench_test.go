@@ -34,21 +34,33 @@ func findDuration(t *testing.T, r harness.Result, figure string) time.Duration {
 
 // TestImportOutage measures how long clients cannot write in a switchover, with few tables and with many.
 func TestImportOutage(t *testing.T) {
-	for _, tables := range []int{200, 10_000} {
-		t.Run(strconv.Itoa(tables), func(t *testing.T) {
-			m := startMigration(t, "import-outage", "former", "db1", "db2", "db3")
-			m.buildSmall(t)
-			m.createTables(t, tables, 10)
-			m.run(t, "import.yml", m.from(), keyless).Want(t, 0)
-			w := startWorkload(t, m.routes())
-			done := m.run(t, "import-switchover.yml", consent).Want(t, 0)
-			w.finish(t, fmt.Sprintf("an import's switchover with %d tables", tables), maxOutage, atSource, atCluster)
-			w.wantRows(t, m.leader(t), m.source)
-			m.leader(t).wantAnswer(t, "SELECT count(*) FROM pg_sequences WHERE schemaname = 'bulk' AND last_value = 10",
-				strconv.Itoa(tables))
-			t.Log(done.WantMentions(t, "longest gap between two writes").Stdout)
-		})
+	t.Run("200", func(t *testing.T) {
+		var gaps []time.Duration
+		harness.Repeat(t, func(t *testing.T) { gaps = append(gaps, measureOutage(t, 200)) })
+		harness.CheckBudget(t, "a switchover with 200 tables", harness.Median(gaps), maxOutage)
+	})
+	t.Run("10000", func(t *testing.T) { // once, since it takes over five minutes
+		harness.CheckBudget(t, "a switchover with 10,000 tables", measureOutage(t, 10_000), maxOutage)
+	})
+}
+
+func measureOutage(t *testing.T, tables int) (longest time.Duration) {
+	m := startMigration(t, "import-outage", "former", "db1", "db2", "db3")
+	m.buildSmall(t)
+	m.createTables(t, tables, 10)
+	copied := m.run(t, "import.yml", m.from(), keyless).Want(t, 0)
+	w := startWorkload(t, m.routes())
+	done := m.run(t, "import-switchover.yml", consent).Want(t, 0)
+	w.finish(t, fmt.Sprintf("an import's switchover with %d tables", tables), maxOutage, atSource, atCluster)
+	w.wantRows(t, m.leader(t), m.source)
+	m.leader(t).wantAnswer(t, "SELECT count(*) FROM pg_sequences WHERE schemaname = 'bulk' AND last_value = 10",
+		strconv.Itoa(tables))
+	t.Log(done.WantMentions(t, "longest gap between two writes").Stdout)
+	t.Logf("measured: import.yml %.0f s, import-switchover.yml %.0f s", copied.Took.Seconds(), done.Took.Seconds())
+	for _, writer := range w.writers {
+		longest = max(longest, writer.Ledger.Longest().Length())
 	}
+	return longest
 }
 
 // TestImportCopySpeed compares the first copy with a subscription made by hand, between the same two servers.

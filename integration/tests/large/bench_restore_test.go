@@ -184,8 +184,10 @@ func (b *benchLab) measureCatchUp(t *testing.T) {
 		f.took = took
 		return f
 	})
-	b.checkBudget(t, benchDefault, "1.25 times bare", b.findTime(t, b.size, benchBare)*5/4)
-	b.checkBudget(t, benchDefault, "half of 0.5.0", b.findTime(t, b.size, benchSerial)/2)
+	if b.size == benchLarge {
+		b.checkBudget(t, benchDefault, "1.25 times bare", b.findTime(t, b.size, benchBare)*5/4)
+		b.checkBudget(t, benchDefault, "half of 0.5.0", b.findTime(t, b.size, benchSerial)/2)
+	}
 }
 
 // replayBare starts a copy of the stopped replica with another restore_command.

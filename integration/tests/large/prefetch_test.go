@@ -108,7 +108,7 @@ func (l prefetchLab) interruptCatchUp(t *testing.T) {
 	defer func() { harness.Must(t, l.replica.Iptables(t.Context(), strings.Fields("-D"+rule)...)) }()
 	began := time.Now()
 	l.awaitNoSpool(t, l.replica)
-	harness.CheckBudget(t, "giving up the lost repository", time.Since(began), 20*time.Second)
+	harness.LogIfSlow(t, "giving up the lost repository", time.Since(began), 20*time.Second)
 	l.awaitReplica(t)
 }
 

@@ -36,7 +36,8 @@ func TestSwitchoverUnderLoad(t *testing.T) {
 	// The latency limit keeps it from making up for the outage at its top rate.
 	harness.Exec(t, host, append([]string{"systemd-run", "--unit=load"}, pgbench("--no-vacuum", "--client=8",
 		"--time=600", "--latency-limit=500", "--rate="+strconv.Itoa(max(top/2, 1)))...)...)
-	for round := range 3 {
+	var gaps, planErrors, reportErrors []time.Duration
+	for round := range harness.MinRuns {
 		writer := harness.WriteTo(t, c.Endpoint(t, 6432), fmt.Sprint("round", round))
 		args := []string{"switchover.yml", "-i", c.Inventory(), "--output", "json"}
 		planned := findOutage(t, harness.Run(t, append(args, "--check")...), "plan")
@@ -44,11 +45,14 @@ func TestSwitchoverUnderLoad(t *testing.T) {
 		writer.Finish(t, "switchover under load", harness.SwitchoverGap)
 		seen := writer.Ledger.Longest().Length()
 		t.Logf("measured: planned %s, reported %s, seen %s", planned, reported, seen.Round(time.Millisecond))
-		tolerance := max(2*time.Second, seen*3/10)
-		harness.CheckBudget(t, "the plan's error", (planned - seen).Abs(), tolerance)
-		harness.CheckBudget(t, "the report's error", (reported - seen).Abs(), tolerance)
+		gaps = append(gaps, seen)
+		planErrors, reportErrors = append(planErrors, (planned-seen).Abs()), append(reportErrors, (reported-seen).Abs())
 		harness.Exec(t, host, "systemctl", "is-active", "load")
 	}
+	harness.CheckBudget(t, "a switchover under load", harness.Median(gaps), harness.SwitchoverGap)
+	tolerance := max(2*time.Second, harness.Median(gaps)*3/10)
+	harness.CheckBudget(t, "the plan's error", harness.Median(planErrors), tolerance)
+	harness.CheckBudget(t, "the report's error", harness.Median(reportErrors), tolerance)
 }
 
 // findOutage returns the longest outage in a run's events of the kind "plan" or "report".
