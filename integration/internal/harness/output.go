@@ -20,6 +20,9 @@ func (r Result) Mentions(text string) bool {
 	if sentence, isEnd := strings.CutSuffix(text, "."); isEnd && strings.Contains(out, sentence+"\n") {
 		return true // a sentence on a line of its own has no full stop
 	}
+	if len(r.Events) > 0 && hasWords(strings.ReplaceAll(out, `\"`, `"`), text) {
+		return true // JSON escapes the quotes around names
+	}
 	return strings.Contains(out, text) || hasWords(out, text) || hasWords(r.Output(), text)
 }
 

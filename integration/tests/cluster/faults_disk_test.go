@@ -113,8 +113,8 @@ runuser -u postgres -- /usr/lib/postgresql/17/bin/postgres --single -D "$PWD" -c
 
 // freeSpace checks that pgrun status names the full disk, and then frees the space.
 func (d *smallDisk) freeSpace(t *testing.T, c *faultLab, _ *lab.Host) {
-	harness.Run(t, "status", "-i", c.Inventory()).Want(t, harness.ExitRefused).WantOutput(t,
-		"preflight: /var/lib/postgresql")
+	harness.Run(t, "status", "-i", c.Inventory()).Want(t, harness.ExitRefused).
+		WantMentions(t, d.host.Name+": /var/lib/postgresql", "[disk-full]")
 	harness.Exec(t, d.host, "rm", ballast)
 }
 
