@@ -14,7 +14,12 @@ var advicePattern = regexp.MustCompile("\\brun (?:`([^`]+)`(?: on ([\\w-]+)| (th
 // ParseAdvice returns the commands of a fault's first alternative. reporter is the host that "there" refers to.
 func ParseAdvice(why, reporter string) (steps []Step) {
 	first, _, _ := strings.Cut(strings.ReplaceAll(why, "; or, ", "; or "), "; or ")
-	for _, found := range advicePattern.FindAllStringSubmatch(first, -1) {
+	return parseCommands(first, reporter)
+}
+
+// parseCommands returns the commands of all alternatives.
+func parseCommands(text, reporter string) (steps []Step) {
+	for _, found := range advicePattern.FindAllStringSubmatch(text, -1) {
 		next := Step{Command: found[1], Host: found[2]}
 		if next.Command == "" {
 			next.Command = "pgrun site.yml"

@@ -114,10 +114,9 @@ func (r Row) checkCure(s *scene, faults []harness.Event) {
 	repaired := r.checkSite(s)
 	for i, want := range r.listExpected() {
 		fault := faults[i]
-		steps := ParseAdvice(fault.Why, fault.Host)
 		if !repaired {
-			want.followAdvice(s, fault, steps)
-		} else if !slices.ContainsFunc(steps, Step.isSite) {
+			want.followAdvice(s, fault, ParseAdvice(fault.Why, fault.Host))
+		} else if !slices.ContainsFunc(parseCommands(fault.Why, fault.Host), Step.isSite) {
 			s.t.Error("site.yml repaired the fault, but status did not advise it")
 		}
 	}
