@@ -5,6 +5,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -22,7 +23,7 @@ type drift struct {
 	vars    string // extra inventory variables of the database hosts
 	code    int    // expected exit code
 	fails   bool   // accept any exit code except 0
-	output  string // expected in a changed step, a warning or a failure
+	output  string // expected in the JSON of a changed step, a warning or a failure
 	// query returns the value in effect, which must equal want after the run.
 	query func(t *testing.T, c *harness.Cluster, h *lab.Host) string
 	want  string
@@ -50,6 +51,9 @@ func TestDrift(t *testing.T) {
 		wrong)
 }
 
+// changedKeyEvent matches the events that list the inventory's changed keys, whatever the run then does about them.
+var changedKeyEvent = regexp.MustCompile(`(?m)^\{"event":"change",.*$`)
+
 // runCase returns false if the run exited with 0 although the drift remained.
 func (d drift) runCase(t *testing.T, c *harness.Cluster) bool {
 	h := c.Leader(t)
@@ -67,7 +71,7 @@ func (d drift) runCase(t *testing.T, c *harness.Cluster) bool {
 	if r.Code != d.code && (!d.fails || r.Code == 0) {
 		t.Errorf("exit %d, want %d\n%s\n%s", r.Code, d.code, harness.Tail(r.Stdout, 5000), harness.Tail(r.Stderr, 2000))
 	}
-	if !strings.Contains(r.Stdout+r.Stderr, d.output) {
+	if !strings.Contains(changedKeyEvent.ReplaceAllString(r.Stdout, "")+r.Stderr, d.output) {
 		t.Errorf("the output lacks %q\n%s", d.output, harness.Tail(r.Stdout, 5000))
 	}
 	live := d.query(t, c, h)
@@ -128,18 +132,18 @@ const (
 func settingDrifts() []drift {
 	return []drift{
 		{name: "ALTER SYSTEM of a setting of the inventory", do: alterSystem("set wal_compression = off"),
-			output: "bypass Patroni: wal_compression", query: showSetting("wal_compression"), want: "lz4"},
+			output: "reverted: wal_compression", query: showSetting("wal_compression"), want: "lz4"},
 		{name: "ALTER SYSTEM on a replica", replica: true, do: alterSystem("set effective_cache_size = '8MB'"),
-			output: "bypass Patroni: effective_cache_size", query: showIfEqual("effective_cache_size", "8MB"),
+			output: "reverted: effective_cache_size", query: showIfEqual("effective_cache_size", "8MB"),
 			want: "other"},
 		{name: "ALTER SYSTEM that endangers the data", do: alterSystem("set fsync = off"),
-			output: "bypass Patroni: fsync = off", query: showSetting("fsync"), want: "on"},
+			output: "reverted: fsync = off", query: showSetting("fsync"), want: "on"},
 		{name: "ALTER SYSTEM of another setting", do: alterSystem("set enable_seqscan = off"),
 			output: "enable_seqscan = off in postgresql.auto.conf, which the inventory does not describe",
 			query:  showSetting("enable_seqscan"), want: "off", undo: alterSystem("reset enable_seqscan")},
 		{name: "ALTER SYSTEM, unmanaged: remove", do: alterSystem("set enable_seqscan = off"),
 			vars:   "patroni: {unmanaged: remove}",
-			output: "bypass Patroni: enable_seqscan = off", query: showSetting("enable_seqscan"), want: "on"},
+			output: "reverted: enable_seqscan = off", query: showSetting("enable_seqscan"), want: "on"},
 		{name: "postgresql.conf by hand", replica: true, do: shellDrift("echo 'enable_seqscan = off' >> " + dataDir +
 			"/postgresql.conf" + serverLoad),
 			vars: "patroni: {unmanaged: remove}", output: "enable_seqscan = off in postgresql.conf",
@@ -148,7 +152,7 @@ func settingDrifts() []drift {
 			dataDir + "/postgresql.conf" + serverLoad),
 			output: "wal_compression is off, and should be lz4", query: showSetting("wal_compression"), want: "lz4"},
 		{name: "edit-config of a setting of the inventory", do: editConfig("-p wal_compression=off"),
-			output: "cluster-wide settings: wal_compression", query: showSetting("wal_compression"), want: "lz4"},
+			output: "differ: postgresql.parameters.wal_compression", query: showSetting("wal_compression"), want: "lz4"},
 		{name: "edit-config of another setting", do: editConfig("-p autovacuum=off"),
 			output: "the settings in etcd have postgresql.parameters.autovacuum", query: showSetting("autovacuum"), want: "off",
 			undo: editConfig("-p autovacuum=null")},
@@ -229,7 +233,7 @@ func awaitValue(t *testing.T, want string, query func() string) {
 func inventoryChanges() []drift {
 	return []drift{
 		{name: "a setting is added to the inventory", vars: "postgres: {parameters: {work_mem: 24MB}}",
-			output: "cluster-wide settings: work_mem", query: showSetting("work_mem"), want: "24MB"},
+			output: "differ: postgresql.parameters.work_mem", query: showSetting("work_mem"), want: "24MB"},
 		{name: "the setting is removed again", query: showSetting("work_mem"), want: "4MB"},
 		{name: "an invalid value", vars: "postgres: {parameters: {maintenance_work_mem: 1PB}}", fails: true,
 			output: "maintenance_work_mem", query: showIfEqual("maintenance_work_mem", "1PB"), want: "other"},
