@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -200,11 +201,12 @@ func killWhen(t *testing.T, args []string, isDue func() bool) {
 	}
 }
 
+var newPackages = regexp.MustCompile(`\d+ of \d+ packages are new`)
+
 // countKept returns how many packages a run of bundle.yml found in the bundle already.
 func countKept(t *testing.T, r harness.Result) int {
 	t.Helper()
-	_, summary, _ := strings.Cut(r.Output(), "changed")
-	_, summary, _ = strings.Cut(summary, "(")
+	summary := newPackages.FindString(r.Output())
 	var added, all int
 	if _, err := fmt.Sscanf(summary, "%d of %d packages", &added, &all); err != nil {
 		t.Fatalf("%v in:\n%s", err, r.Stdout)
