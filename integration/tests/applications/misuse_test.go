@@ -86,7 +86,7 @@ func (s site) checkMisuse(t *testing.T) {
 	t.Run("LISTEN", func(t *testing.T) {
 		mustExec(t, conn, "LISTEN news; SELECT pg_sleep(1)")
 		s.runShell(t, `psql "$DIRECT" -c 'NOTIFY news'`)
-		s.wantPoolNamed(t, "notifications for the role app")
+		s.wantPoolNamed(t, `notifications for role "app"`)
 	})
 	t.Run("what is not the pool's fault", func(t *testing.T) {
 		for _, statement := range []string{"TABLE no_such_table", "LOAD 'auto_explain'", "TABLE pg_authid"} {

@@ -45,7 +45,7 @@ func TestDelayedReplica(t *testing.T) {
 		harness.AwaitAnswer(t, db3, "app", orders, "100")
 		c.AwaitSyncReplicaNamed(t, "db3")
 		harness.Run(t, "switchover.yml", "-i", c.Inventory(), "-e", "to=db3").Want(t, 0)
-		c.Site(t, "-i", hour).Want(t, harness.ExitRefused).WantOutput(t, "run switchover.yml")
+		c.Site(t, "-i", hour).Want(t, harness.ExitRefused).WantOutput(t, "run `pgrun switchover.yml")
 		run(t, "switchover.yml").Want(t, 0)
 		c.Site(t, "-i", hour, "--check").Want(t, harness.ExitWouldChange)
 		c.Site(t, "-i", hour).Want(t, 0)

@@ -36,9 +36,9 @@ func TestLanguage(t *testing.T) {
 	run := func(t *testing.T, args ...string) harness.Result {
 		return harness.Run(t, append(args, "-i", c.Inventory(), "-i", german)...)
 	}
-	awaitStatus := func(t *testing.T, texts ...string) {
+	awaitMentions := func(t *testing.T, args []string, texts ...string) {
 		harness.Eventually(t, 2*time.Minute, func(context.Context) error {
-			status := run(t, "status")
+			status := run(t, args...)
 			for _, text := range texts {
 				if !status.Mentions(text) {
 					return fmt.Errorf("status lacks %q: %s", text, status.Stdout)
@@ -47,6 +47,7 @@ func TestLanguage(t *testing.T) {
 			return nil
 		})
 	}
+	awaitStatus := func(t *testing.T, texts ...string) { awaitMentions(t, []string{"status"}, texts...) }
 
 	t.Run("logs", func(t *testing.T) {
 		harness.SQL(t, leader, "CHECKPOINT")
@@ -60,7 +61,10 @@ func TestLanguage(t *testing.T) {
 	t.Run("rejected replica", func(t *testing.T) {
 		harness.SQL(t, leader, "SET synchronous_commit = local; ALTER ROLE replicator PASSWORD 'another'")
 		harness.SQL(t, leader, "SELECT pg_terminate_backend(pid) FROM pg_stat_replication")
-		awaitStatus(t, "Passwort-Authentifizierung", "set the replication role")
+		awaitStatus(t, `role "replicator" does not have the password`, "restore the role's login")
+		// The leader reports the cause, so only -v shows what the replica has logged.
+		awaitMentions(t, []string{"status", "-v"},
+			"the replication login of "+replica.Name+" is rejected", "Passwort-Authentifizierung")
 		c.Site(t, "-i", german).Want(t, 0)
 	})
 	t.Run("removed WAL", func(t *testing.T) {

@@ -76,7 +76,8 @@ func failedCopy(t *testing.T, c *harness.Cluster, leader, replica *lab.Host) {
 	harness.Exec(t, replica, "systemctl", "stop", "patroni")
 	harness.Exec(t, replica, "rmdir", data+"/pg_twophase")
 	harness.Exec(t, replica, "systemctl", "start", "patroni")
-	awaitStatusCause(t, c, `PostgreSQL does not start; the server logged: could not open directory "pg_twophase"`)
+	awaitStatusCause(t, c,
+		`PostgreSQL does not start [member-damaged] The server logged: could not open directory "pg_twophase"`)
 	harness.Exec(t, leader, "install", "-m", "0600", "/etc/hostname", data+"/stray")
 	const cause = `could not open file "./stray": Permission denied`
 	checkEndedEarly(t, harness.Run(t, "reinit.yml", "-i", c.Inventory(), "-e", "host="+replica.Name).Want(t,
