@@ -73,7 +73,7 @@ func TestHardening(t *testing.T) {
 GRANT SELECT ON ledger TO clerk; CREATE ROLE stranger LOGIN CONNECTION LIMIT 1`)
 	harness.SQL(t, c.Leader(t), "CREATE FUNCTION public.one() RETURNS int RETURN 1")
 
-	switchHardening(t, c, "turned_on", plain, hardened).WantMentions(t, "in the database postgres from app, stranger:")
+	switchHardening(t, c, "turned_on", plain, hardened).WantMentions(t, "in the database postgres from app, stranger.")
 	run(t, c, "backup-verify.yml").Want(t, 0)
 	runAudit(t, c, harness.ExitRefused).wantOpen(t, openInLabs)
 	checkHardened(t, c, c.Leader(t))
