@@ -41,6 +41,15 @@ func Run(args ...string) Advice { return Advice{}.Run(args...) }
 // RunOn begins advice with "run `SHELL` on HOST".
 func RunOn(host, shell string) Advice { return Advice{}.RunOn(host, shell) }
 
+// RunInDatabase is "run `SQL` in the database NAME" for each statement, so that each gets a line of its own.
+func RunInDatabase(database string, statements ...string) string {
+	steps := make([]string, len(statements))
+	for i, sql := range statements {
+		steps[i] = fmt.Sprintf("run `%s` in the database %s", sql, database)
+	}
+	return strings.Join(steps, "; then ")
+}
+
 // Say adds words, which bring their own spaces.
 func (a Advice) Say(words string) Advice { return a.Add(Say(words)) }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
@@ -36,11 +37,11 @@ func File(report string) string { return report + ".indexes" }
 func Advise(indexes []Index) string {
 	commands := map[string][]string{}
 	for _, index := range indexes {
-		commands[index.Database] = append(commands[index.Database], "`"+index.Command+"`")
+		commands[index.Database] = append(commands[index.Database], index.Command)
 	}
 	var steps []string
 	for _, database := range slices.Sorted(maps.Keys(commands)) {
-		steps = append(steps, fmt.Sprintf("run %s in the database %s", strings.Join(commands[database], ", "), database))
+		steps = append(steps, advice.RunInDatabase(database, commands[database]...))
 	}
 	return "on the primary, " + strings.Join(steps, "; ")
 }

@@ -1,8 +1,11 @@
 package reindex
 
 import (
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/pgrun/pgrun/internal/advice"
 )
 
 func TestOnlyDefectsOfIndexesAreRepairedByReindex(t *testing.T) {
@@ -28,7 +31,12 @@ func TestOnlyDefectsOfIndexesAreRepairedByReindex(t *testing.T) {
 
 func TestAdviceNamesEachDatabase(t *testing.T) {
 	got := Advise([]Index{{Database: "b", Command: "1"}, {Database: "a", Command: "2"}, {Database: "b", Command: "3"}})
-	if got != "on the primary, run `2` in the database a; run `1`, `3` in the database b" {
-		t.Error(got)
+	want := []advice.Step{
+		{Sentence: "On the primary, run this command in the database a:", Command: "2"},
+		{Sentence: "Run this command in the database b:", Command: "1"},
+		{Sentence: "Then run this command in the database b:", Command: "3"},
+	}
+	if steps := advice.Say(got).ListSteps(); !slices.Equal(steps, want) {
+		t.Errorf("%s is shown as %q", got, steps)
 	}
 }

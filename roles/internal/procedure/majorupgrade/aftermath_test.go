@@ -75,8 +75,8 @@ func TestOneErrorDoesNotEndTheStatistics(t *testing.T) {
 		w.failOnce("db1", "dbname='gone'", "SET lock_timeout = 0")
 	}
 	w.runUpgrade().expectSuccess().expectOutput("(public.people: function unaccent(text) does not exist)",
-		"run "+normCure+", `ANALYZE public.people` in the database app", "run `ANALYZE` in the database gone",
-		"`ANALYZE public.people` in the database last")
+		"run "+normCure+" in the database app; then run `ANALYZE public.people` in the database app",
+		"run `ANALYZE` in the database gone", "`ANALYZE public.people` in the database last")
 }
 
 func TestRejectedIndexesAreNamedAfterTheOutage(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
@@ -200,11 +201,10 @@ func (j *job) warnOfUnanalyzed(ctx context.Context, r modules.Reader, d batch.Da
 		}
 	}
 	cures, err := searchpath.FindCures(ctx, r, d, j.serverSearchPath(), unresolved)
-	next := "run"
+	next := advice.RunInDatabase(d.Name, append(cures, "ANALYZE "+strings.Join(names, ", "))...)
 	if len(cures) == 0 || len(unresolved) < len(tables) {
-		next = "remove the causes, and run"
+		next = "remove the causes, and " + next
 	}
-	j.advise("ANALYZE failed on some tables, so queries on them may be slow (%s): %s `%s` in the database %s",
-		joinErrors(reasons), next, strings.Join(append(cures, "ANALYZE "+strings.Join(names, ", ")), "`, `"), d.Name)
+	j.advise("ANALYZE failed on some tables, so queries on them may be slow (%s): %s", joinErrors(reasons), next)
 	return err
 }
