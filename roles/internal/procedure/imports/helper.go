@@ -122,7 +122,7 @@ func (p *participant) refuseObstacles(reply importer.Reply) error {
 	return err
 }
 
-// listObstacles gives each obstacle the number of its fix.
+// listObstacles numbers the fixes if there are several, and gives each obstacle the number of its own.
 func listObstacles(all []importer.Obstacle) error {
 	var lines, fixes []string
 	for _, o := range all {
@@ -131,6 +131,11 @@ func listObstacles(all []importer.Obstacle) error {
 			o.What = fmt.Sprintf("(%d) %s", slices.Index(fixes, o.Fix)+1, o.What)
 		}
 		lines = append(lines, o.What)
+	}
+	if len(fixes) > 1 {
+		for i, fix := range fixes {
+			fixes[i] = fmt.Sprintf("(%d) %s", i+1, fix)
+		}
 	}
 	return &runner.Refusal{What: errors.New(strings.Join(lines, "\n")), Steps: fixes}
 }
