@@ -49,11 +49,11 @@ func TestPointInTimeCopy(t *testing.T) {
 	for _, r := range steps.Reports() {
 		reported += strings.ReplaceAll(r.Done, moment, "MOMENT") + "\n"
 	}
-	const want = `a copy of the cluster is running: MOMENT; last transaction: 2026-12-21T14:04:59.5Z
-to recover a table: ssh backup1 sudo -u postgres pg_dump -Fc -h /var/lib/pgbackrest/copy --table-and-children ` +
-		`TABLE DATABASE | ssh db1 'umask 077; cat >TABLE.dump'
-and, with its owner's password: ssh -t db1 pg_restore -1 -h /var/run/postgresql -p 5432 -U OWNER -d DATABASE TABLE.dump
-finally, to stop and delete the copy, run ` + "`pgrun restore-copy.yml -e end=true`\n"
+	const want = "a copy of the cluster is running: MOMENT; last transaction: 2026-12-21T14:04:59.5Z\n" +
+		"to recover a table: `ssh backup1 sudo -u postgres pg_dump -Fc -h /var/lib/pgbackrest/copy --table-and-children " +
+		"TABLE DATABASE | ssh db1 'umask 077; cat >TABLE.dump'`\n" +
+		"and, with its owner's password: `ssh -t db1 pg_restore -1 -h /var/run/postgresql -p 5432 -U OWNER -d DATABASE " +
+		"TABLE.dump`\nfinally, to stop and delete the copy, run `pgrun restore-copy.yml -e end=true`\n"
 	if reported != want {
 		t.Errorf("%s\nwant %s", reported, want)
 	}

@@ -225,9 +225,9 @@ func (r *Role) tableRestoreCommands(t *runner.Target, major int, leader string) 
 		table = "--table-and-children"
 	}
 	return []string{
-		fmt.Sprintf("to recover a table: ssh %s %s -Fc -h %s %s TABLE DATABASE | ssh %s 'umask 077; cat >TABLE.dump'",
+		fmt.Sprintf("to recover a table: `ssh %s %s -Fc -h %s %s TABLE DATABASE | ssh %s 'umask 077; cat >TABLE.dump'`",
 			machine, dump, r.copyDir(), table, leader),
-		fmt.Sprintf("and, with its owner's password: ssh -t %s pg_restore -1 -h %s -p %d -U OWNER -d DATABASE TABLE.dump",
+		fmt.Sprintf("and, with its owner's password: `ssh -t %s pg_restore -1 -h %s -p %d -U OWNER -d DATABASE TABLE.dump`",
 			leader, server.Socket, server.Port),
 	}
 }

@@ -14,8 +14,8 @@ import (
 )
 
 var recoveryCommands = regexp.MustCompile(
-	`(?s)to recover a table: ssh backup1 (.*) \| ssh db1 '(.*)'\n` +
-		`.*with its owner's password: ssh -t db1 (pg_restore .*? TABLE\.dump)`)
+	"(?s)to recover a table:\\s+`ssh backup1 ([^\n]*) \\| ssh db1 '([^\n]*)'`\n" +
+		".*with its owner's password:\\s+`ssh -t db1 (pg_restore [^\n]*)`")
 
 // TestCopyBeside recovers a dropped table with the commands that restore-copy.yml prints. Later writes are kept, and a
 // restore test can run while the copy exists.
