@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -47,7 +48,9 @@ func TestNewSecrets(t *testing.T) {
 	w = d.changeLoginRole(t, w)
 	out := d.followSection(t, "secrets.md", "5. The backups")
 	for _, host := range []string{"backup1", "backup2"} {
-		harness.Must(t, manual.Compare(host+" the backup ... is good...", out))
+		if !regexp.MustCompile(host + ` +the backup .* is good`).MatchString(out) {
+			t.Errorf("no backup on %s has passed its restore test:\n%s", host, out)
+		}
 	}
 	finishWithoutErrors(t, w)
 	d.wantPasswordsGone(t, old)
