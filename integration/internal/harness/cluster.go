@@ -45,6 +45,15 @@ func StartLab(t *testing.T, config lab.Config) *Cluster {
 	return &Cluster{l}
 }
 
+// LogJournalsOnFailure is for a subtest: at the end of the lab, the last lines are those of later subtests.
+func (c *Cluster) LogJournalsOnFailure(t *testing.T) {
+	t.Cleanup(func() {
+		if t.Failed() {
+			logJournals(t, c.Lab)
+		}
+	})
+}
+
 // logJournals keeps the evidence of what a test did not expect: a failover, a crash, a server that was marked down, or
 // a virtual IP that moved.
 func logJournals(t *testing.T, l *lab.Lab) {

@@ -100,6 +100,7 @@ func (f fault) runCase(t *testing.T, c *faultLab) {
 // beginFault waits for a healthy cluster, and starts the writer.
 func (c *faultLab) beginFault(t *testing.T) {
 	t.Helper()
+	c.LogJournalsOnFailure(t)
 	c.AwaitMembers(t, time.Minute)
 	c.faults++
 	c.w = c.StartWriting(t, fmt.Sprintf("fault_%d", c.faults))
