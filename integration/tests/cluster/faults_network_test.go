@@ -19,7 +19,7 @@ const lossStep = 15 * time.Second
 func worsenLink(t *testing.T, c *faultLab, h *lab.Host) {
 	for _, share := range []float64{0.25, 0.5} {
 		setPacketLoss(t, h, share)
-		time.Sleep(lossStep)
+		time.Sleep(lossStep) // the length of the fault: at these rates, no outcome is certain enough to wait for
 	}
 	setPacketLoss(t, h, 0.75)
 	awaitSuccessor(t, c, h)
