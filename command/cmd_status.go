@@ -272,6 +272,8 @@ func (p *program) explainBySite(c *cli.Context, o control.Options, faults []runn
 	timeout := sitecheck.Timeout
 	if c.Bool("drift") {
 		timeout = control.PatiencePushed
+	} else if sitecheck.WouldWaitForEtcd(faults) {
+		return
 	}
 	ctx, cancel := context.WithTimeout(c.Context, timeout)
 	defer cancel()

@@ -53,6 +53,18 @@ func Explain(ctx context.Context, faults []runner.Event, check Check) {
 	}
 }
 
+// WouldWaitForEtcd reports whether a host that Explain would check is missing from etcd's lost quorum. The check of a
+// database host then spends all of Timeout waiting for etcd, before it has compared anything.
+func WouldWaitForEtcd(faults []runner.Event) bool {
+	var missing []string
+	for _, e := range faults {
+		if e.Finding.Code == fault.EtcdNoQuorum {
+			missing = append(missing, e.Finding.Hosts...)
+		}
+	}
+	return slices.ContainsFunc(faults, func(e runner.Event) bool { return isDown(e) && slices.Contains(missing, e.Host) })
+}
+
 // isDown reports whether a host says that its own service is down, and knows no command that repairs it.
 func isDown(e runner.Event) bool {
 	f := e.Finding

@@ -64,3 +64,20 @@ func TestOnlyUnexplainedHostsAreChecked(t *testing.T) {
 		t.Errorf("checked %q", checked)
 	}
 }
+
+func TestOnlyAMissingMemberWouldWaitForEtcd(t *testing.T) {
+	noQuorum := newFault("db1", runner.Finding{Code: fault.EtcdNoQuorum, Hosts: []string{"db2", "db3"}})
+	down := runner.Finding{Code: fault.ServiceDown}
+	for name, c := range map[string]struct {
+		faults []runner.Event
+		want   bool
+	}{
+		"a missing member":  {[]runner.Event{newFault("db2", down), noQuorum}, true},
+		"another host":      {[]runner.Event{newFault("lb1", down), noQuorum}, false},
+		"etcd has a quorum": {[]runner.Event{newFault("db2", down)}, false},
+	} {
+		if got := WouldWaitForEtcd(c.faults); got != c.want {
+			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+	}
+}

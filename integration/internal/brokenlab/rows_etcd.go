@@ -70,7 +70,7 @@ var etcdRows = []Row{
 	{
 		name: "etcd_majority_stopped", source: "https://github.com/patroni/patroni/issues/1124",
 		facts:  []string{"etcd", stoppedUnit},
-		impact: impact{failover: no},
+		impact: impact{failover: no}, never: "did not finish in time",
 		inject: func(s *scene) {
 			s.shell(s.replica, "systemctl stop etcd")
 			s.shell(s.otherReplica, "systemctl stop etcd")
