@@ -144,6 +144,7 @@ func (w *commitWatch) explain(v *runner.View) []runner.Finding {
 	if len(state.Replicas) < max(state.countNeeded(), 1) {
 		f.Hosts = append(f.Hosts, slices.DeleteFunc(member.Names(v), func(n string) bool { return n == v.Host.Name })...)
 		f.Broken, f.Settles = true, health.CatchUpTime
+		f.Harm = what // the missing replica's own fault is shown instead of this one
 		return []runner.Finding{f.Cure(what, advice.Say("wait until one streams again; if none does, ").Run("site.yml"))}
 	}
 	behind, failure, suspects := state.listBehind(w.first.Sync.Flushed), "did not flush them", "the disk or the network"

@@ -190,6 +190,15 @@ func TestCommits(t *testing.T) {
 	}
 }
 
+// The screen hides this fault behind that of the missing replica, so only the impact can link the two.
+func TestImpactSaysThatCommitsLackAReplica(t *testing.T) {
+	h := newHost()
+	h.sample = func(time.Duration) sample { return sample{Sync: newSync("3 (*)", 100, 100)} }
+	if f := h.checkFault(t, "streams again"); !strings.Contains(f.Harm, "wait for a synchronous replica") {
+		t.Errorf("the impact is %q", f.Harm)
+	}
+}
+
 func TestStalls(t *testing.T) {
 	for name, c := range map[string]struct {
 		kind, waitType, event, state string
