@@ -18,10 +18,10 @@ const (
 	timer     = "pgrun-postgres-upkeep.timer"
 )
 
-// Footprint keeps the timer running while stop.yml shuts the server down.
+// Footprint has stop.yml stop the timer only after the server, whose shutdown may need it.
 func Footprint() runner.Footprint {
 	return runner.Footprint{
-		Proof: directory + timer, Stage: runner.StageMachine, Units: []string{timer},
+		Proof: directory + timer, Stage: runner.StageStore, Units: []string{timer},
 		Files: []string{directory + service, directory + timer},
 	}
 }
