@@ -41,7 +41,8 @@ func (r Result) WantOutput(t *testing.T, text string) Result {
 	t.Helper()
 	if out := r.Stdout + r.Stderr; !r.Mentions(text) || strings.Contains(out, "panic:") ||
 		strings.Contains(out, "goroutine ") {
-		t.Errorf("the output has a panic or lacks %q:\n%s", text, Tail(out, 3000))
+		t.Errorf("the output has a panic or lacks %q:\n%s\n%s", text, Tail(r.failureOutput(), 6000),
+			Tail(r.Stderr, 3000))
 	}
 	return r
 }
