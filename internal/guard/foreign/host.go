@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/host/postmaster"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -23,7 +24,7 @@ func (h host) findRunning(ctx context.Context) (patroni, dirs []string) {
 		own := h.readLink(ctx, process+"/ns/net")
 		switch name := strings.TrimSpace(h.read(ctx, process+"/comm")); {
 		case own != "" && own != network: // a container with its own addresses
-		case name == "postgres", name == "postmaster":
+		case postmaster.IsProgram(name):
 			dirs = append(dirs, h.resolve(ctx, process+"/cwd"))
 		case name == "etcd":
 			for _, file := range h.glob(ctx, process+"/fd/*") {

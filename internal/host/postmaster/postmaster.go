@@ -89,6 +89,12 @@ func FindProcess(ctx context.Context, r modules.Reader, data string) (int, error
 
 func isPostgres(ctx context.Context, r modules.Reader, pid int) (bool, error) {
 	name, err := procfs.ReadFile(ctx, r, pid, "comm")
-	name = strings.TrimSpace(name)
-	return name == "postgres" || name == "postmaster", err
+	return IsProgram(strings.TrimSpace(name)), err
+}
+
+// IsProgram reports whether a process name is that of PostgreSQL's server. A wrapper, such as one for numactl, moves
+// the program to postgres.real or, with dpkg-divert, to postgres.distrib.
+func IsProgram(name string) bool {
+	name, _, _ = strings.Cut(name, ".")
+	return name == "postgres" || name == "postmaster"
 }

@@ -54,7 +54,7 @@ func (h *host) ReadFile(ctx context.Context, name string, limit int64) ([]byte, 
 	return h.Host.ReadFile(ctx, name, limit)
 }
 
-// newHost has a server on other data (42), a backend on this data (43) if asked, and two other programs (7, 8).
+// newHost has servers on other data (41, 42), a backend on this data (43) if asked, and two other programs (7, 8).
 func newHost(pid string, hasBackend bool) *host {
 	h := &host{Host: fake.New()}
 	if pid != "" {
@@ -63,6 +63,7 @@ func newHost(pid string, hasBackend bool) *host {
 	h.Put("/proc/7/comm", "bash\n")
 	h.PutLink("/proc/7/cwd", data)
 	h.Put("/proc/8/comm", "postgres_export\n")
+	h.Put("/proc/41/comm", "postgres.distri\n")
 	h.Put("/proc/42/comm", "postgres\n")
 	h.PutLink("/proc/42/cwd", "/var/lib/postgresql/17/other")
 	if hasBackend {
@@ -87,6 +88,7 @@ func TestDoesAServerRun(t *testing.T) {
 		"PID of a shell":        {pid: "7"},
 		"PID of the exporter":   {pid: "8"},
 		"PID of another server": {pid: "42", isFound: true, process: 42},
+		"behind a wrapper":      {pid: "41", isFound: true, process: 41},
 		"backend, stale file":   {pid: "99", hasBackend: true, process: 43},
 		"backend, no file":      {hasBackend: true, process: 43},
 		"damaged file":          {pid: "x", findErr: postmaster.ErrNoPID},

@@ -55,7 +55,7 @@ func (s server) listChildren(parent int) (children []process) {
 			continue
 		}
 		stat, _ := os.ReadFile(path.Join(s.proc, entry.Name(), "stat")) // it may have exited
-		if p, _ := procfs.ParseStat(string(stat)); p.Name == "postgres" && p.Parent == parent {
+		if p, _ := procfs.ParseStat(string(stat)); postmaster.IsProgram(p.Name) && p.Parent == parent {
 			title, _ := os.ReadFile(path.Join(s.proc, entry.Name(), "cmdline"))
 			children = append(children, process{
 				pid: pid, title: strings.TrimRight(string(title), "\x00 "), state: p.State, ticks: p.CPU,

@@ -80,7 +80,7 @@ func (a Activity) selectWorkers(all processes) processes {
 	programs := all.keep(func(p Process) bool { return p.Name != "pg_ctl" || p.State == "T" }).
 		selectTrees(func(p Process) bool { return slices.Equal(p.Args, a.Argv) })
 	servers := all.keep(func(p Process) bool {
-		return a.Port != "" && p.Name == "postgres" && slices.Contains(p.Args, a.Port)
+		return a.Port != "" && p.isPostgres() && slices.Contains(p.Args, a.Port)
 	})
 	return append(programs, all.keep(func(p Process) bool {
 		return slices.ContainsFunc(a.Roles, p.isLocalSession) ||
@@ -89,7 +89,7 @@ func (a Activity) selectWorkers(all processes) processes {
 }
 
 func (p Process) isLocalSession(role string) bool {
-	return p.Name == "postgres" && strings.Contains(p.Args[0], ": "+role+" ") && strings.Contains(p.Args[0], " [local]")
+	return p.isPostgres() && strings.Contains(p.Args[0], ": "+role+" ") && strings.Contains(p.Args[0], " [local]")
 }
 
 // restingTitle matches a session that does not work now. Patroni's is idle between its short queries.

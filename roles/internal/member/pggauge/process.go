@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/host/postmaster"
 	"github.com/pgrun/pgrun/internal/host/procfs"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -29,6 +30,8 @@ type Process struct {
 func Named(names ...string) func(Process) bool {
 	return func(p Process) bool { return slices.Contains(names, p.Name) }
 }
+
+func (p Process) isPostgres() bool { return postmaster.IsProgram(p.Name) }
 
 // WithPID selects one process.
 func WithPID(pid int) func(Process) bool { return func(p Process) bool { return p.PID == pid } }

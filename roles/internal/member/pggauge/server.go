@@ -74,7 +74,7 @@ type snapshot struct {
 func (s *Server) takeSnapshot(ctx context.Context, r modules.Reader) snapshot {
 	now := snapshot{all: listProcesses(ctx, r)}
 	file, _ := postmaster.Read(ctx, r, s.data) // a gauge omits what it cannot read
-	for _, p := range now.all.keep(Named("postgres")) {
+	for _, p := range now.all.keep(Process.isPostgres) {
 		isNamed := p.PID == file.PID
 		if slices.Contains(p.Args, "--single") && (isNamed && file.IsSingleUser || slices.Contains(p.Args, s.data)) {
 			return snapshot{all: now.all, main: p, isSingle: true} // it may not have written postmaster.pid yet
