@@ -67,6 +67,12 @@ func inSynctest(t *testing.T, do func(t *testing.T, l *lab)) {
 	synctest.Test(t, func(t *testing.T) { do(t, newLab(t)) })
 }
 
+// runInSynctest is inSynctest as a subtest. A fake worker that ignores the final diagnosis then costs no real time.
+func runInSynctest(t *testing.T, name string, do func(t *testing.T, l *lab)) {
+	t.Helper()
+	t.Run(name, func(t *testing.T) { inSynctest(t, do) })
+}
+
 const onePlay = "- {name: mine, hosts: all, roles: [thing]}\n"
 
 func TestAHostThatHangsIsUnreachable(t *testing.T) {

@@ -107,8 +107,7 @@ func TestHostOutputIsBounded(t *testing.T) {
 			"notes, warnings and facts"},
 	}
 	for name, c := range cases {
-		t.Run(name, func(t *testing.T) {
-			l := newLab(t)
+		runInSynctest(t, name, func(t *testing.T, l *lab) {
 			summary, _ := l.run(oneHost, onePlay, func(o *Options) { o.Transport = hostile{lines: c.lines, stay: true} })
 			if c.cut == "" != summary.OK() {
 				t.Fatalf("%+v", summary)

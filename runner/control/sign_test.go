@@ -114,8 +114,7 @@ func TestRequestsForCertificatesAreBounded(t *testing.T) {
 		"long":         {signing, applied, []string{long}, "", "a request for a certificate of"},
 		"nobody signs": {oneHost, onePlay, []string{ask}, "", "an unexpected request for a certificate"},
 	} {
-		t.Run(name, func(t *testing.T) {
-			l := newLab(t)
+		runInSynctest(t, name, func(t *testing.T, l *lab) {
 			l.more = withAuthority(l)
 			heard := ""
 			summary, _ := l.run(c.inventory, c.play, func(o *Options) {
