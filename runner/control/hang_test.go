@@ -44,6 +44,21 @@ func (h fakeWorker) readUntil(text string) {
 	}
 }
 
+// serveTurns acts as a host whose rolling step is always due. answer returns the reply to each turn.
+func (h fakeWorker) serveTurns(answer func(turn string) string) {
+	h.writeLine(`{"hello":{}}`)
+	h.readUntil("setup")
+	h.writeLine(`{"ready":{}}`)
+	for h.heard.Scan() {
+		switch text := h.heard.Text(); {
+		case strings.Contains(text, `"survey"`):
+			h.writeLine(`{"surveyed":{"why":"due"}}`)
+		case strings.Contains(text, `"turn"`):
+			h.writeLine(answer(text))
+		}
+	}
+}
+
 // fakeTransport is a Transport to fakeWorker hosts.
 type fakeTransport func(h fakeWorker)
 

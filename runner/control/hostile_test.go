@@ -134,18 +134,10 @@ func TestRepeatsAreBounded(t *testing.T) {
 	turns := 0
 	summary, _ := l.run(oneHost, "- {hosts: all, roles: [{role: thing, action: restart}]}\n", func(o *Options) {
 		o.Transport = fakeTransport(func(h fakeWorker) {
-			h.writeLine(`{"hello":{}}`)
-			h.readUntil("setup")
-			h.writeLine(`{"ready":{}}`)
-			for h.heard.Scan() {
-				switch text := h.heard.Text(); {
-				case strings.Contains(text, `"survey"`):
-					h.writeLine(`{"surveyed":{"why":"due"}}`)
-				case strings.Contains(text, `"turn"`):
-					turns++
-					h.writeLine(`{"done":{"again":true}}`)
-				}
-			}
+			h.serveTurns(func(string) string {
+				turns++
+				return `{"done":{"again":true}}`
+			})
 		})
 	})
 	if turns != maxRepeats+1 || !summary.Kinds[runner.KindUnreachable] {

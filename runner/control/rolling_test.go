@@ -19,18 +19,10 @@ func TestRollingStepAfterAnotherMayWait(t *testing.T) {
 		const play = "- {hosts: all, roles: [{role: thing, action: restart}]}\n"
 		l.run(oneHost, play+play, func(o *Options) {
 			o.Transport = fakeTransport(func(h fakeWorker) {
-				h.writeLine(`{"hello":{}}`)
-				h.readUntil("setup")
-				h.writeLine(`{"ready":{}}`)
-				for h.heard.Scan() {
-					switch text := h.heard.Text(); {
-					case strings.Contains(text, `"survey"`):
-						h.writeLine(`{"surveyed":{"why":"due"}}`)
-					case strings.Contains(text, `"turn"`):
-						after = append(after, strings.Contains(text, `"after":true`))
-						h.writeLine(`{"done":{}}`)
-					}
-				}
+				h.serveTurns(func(turn string) string {
+					after = append(after, strings.Contains(turn, `"after":true`))
+					return `{"done":{}}`
+				})
 			})
 		})
 		if !slices.Equal(after, []bool{false, true}) {
