@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -25,6 +26,8 @@ type machine struct {
 	slots string // the server's slots, in JSON
 	*fake.Host
 	t *testing.T
+	// settingsLock orders the requests for the settings: the members are woken concurrently, each with a patch.
+	settingsLock sync.Mutex
 	// settings are those in etcd, initialized from the configuration.
 	settings map[string]any
 	sql      []string // scripts that changed something
@@ -99,6 +102,8 @@ func (m *machine) serve(leader string) {
 				role, m.server.tags(name), senders)}, nil
 		})
 		m.Handle("GET", base+"/config", func(modules.Request) (*modules.Response, error) {
+			m.settingsLock.Lock()
+			defer m.settingsLock.Unlock()
 			text, err := json.Marshal(m.settings)
 			return &modules.Response{Status: 200, Body: text}, err
 		})
@@ -108,6 +113,8 @@ func (m *machine) serve(leader string) {
 			}
 			var patch map[string]any
 			err := json.Unmarshal(r.Body, &patch)
+			m.settingsLock.Lock()
+			defer m.settingsLock.Unlock()
 			mergeInto(m.settings, patch)
 			return &modules.Response{Status: 200, Body: []byte("{}")}, err
 		})

@@ -332,10 +332,21 @@ func aLongLoopIsWaitedFor(t *testing.T) {
 	apply(t, c, "db2", m, false)
 	m.settings["postgresql"].(map[string]any)["parameters"].(map[string]any)["seq_page_cost"] = "2" // by the leader
 	m.server.slow = -1
-	time.AfterFunc(90*time.Second, func() { m.server.slow = 0; m.server.runLoop() })
+	// A query runs the loop, because a timer would change the server while the run reads it.
+	nextLoop := time.Now().Add(90 * time.Second)
+	m.Answer(func(query modules.Command) (string, error) {
+		if time.Now().After(nextLoop) {
+			m.server.slow = 0
+			m.server.runLoop()
+		}
+		return m.psql(query)
+	}, "/usr/lib/postgresql/17/bin/psql")
 	steps, err := c.Apply(t, "db2", "patroni", m, false)
 	if err != nil || len(steps.Changed()) > 0 {
 		t.Errorf("%v\n%s", err, steps)
+	}
+	if time.Now().Before(nextLoop) {
+		t.Error("the run ended before Patroni's loop")
 	}
 }
 
