@@ -11,6 +11,9 @@ import (
 	"github.com/pgrun/pgrun/internal/pg/pgclient"
 )
 
+// statementCount is a value that fakeServer replaces with the number of statements that it has recorded.
+const statementCount = "<statement count>"
+
 // fakeServer returns one row for every query, and records all other statements.
 type fakeServer struct {
 	found row
@@ -23,8 +26,11 @@ func (f *fakeServer) Query(_ context.Context, sql string) (reply pgclient.Reply,
 	} else if f.found != nil {
 		reply.Rows = [][]*string{nil}
 		for name, text := range f.found {
+			if text == statementCount {
+				text = strconv.Itoa(len(f.ran))
+			}
 			reply.Columns = append(reply.Columns, pgclient.Column{Name: name})
-			reply.Rows[0] = append(reply.Rows[0], new(strings.ReplaceAll(text, "RAN", strconv.Itoa(len(f.ran)))))
+			reply.Rows[0] = append(reply.Rows[0], new(text))
 		}
 	}
 	return reply, nil
@@ -81,10 +87,10 @@ func TestPasswordIsNeitherSentNorShown(t *testing.T) {
 
 func TestPrivilegesAreCommittedOnlyIfChanged(t *testing.T) {
 	work := func(s *session) error { return s.commitIfChanged(t.Context(), "REVOKE", "SELECT digest") }
-	for _, digest := range []string{"same", "RAN"} {
+	for _, digest := range []string{"same", statementCount} {
 		for _, check := range []bool{true, false} {
 			ran, _ := recordStatements(t, row{"digest": digest}, check, work)
-			if strings.Contains(ran, "COMMIT") != (digest == "RAN" && !check) {
+			if strings.Contains(ran, "COMMIT") != (digest == statementCount && !check) {
 				t.Error(digest, check, ran)
 			}
 		}
