@@ -1,4 +1,11 @@
 package fault
 
-// FailoverImpossible is a cluster that would not survive the loss of its leader, although its inventory promises that.
-const FailoverImpossible Code = "failover-impossible"
+// Failovers.
+const (
+	// FailoverImpossible is a cluster that would not survive the loss of its leader, against its inventory's promise.
+	FailoverImpossible Code = "failover-impossible"
+	// CommitsLost is WAL that a member had and the leader's timeline lacks. It may hold acknowledged commits.
+	CommitsLost Code = "commits-lost"
+	// WatchDown is a database host on which pgrun-watch.service does not run.
+	WatchDown Code = "watch-down"
+)

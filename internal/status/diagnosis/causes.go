@@ -27,7 +27,7 @@ func newTable() table {
 func listHostRules() table {
 	return table{
 		{procedures(), isStoppedByProcedure, join(procedures(), brokenService(), symptoms()).with(
-			fault.BackendDisabled, fault.BackupTimerStopped, fault.ArchiveTimelineAhead)},
+			fault.BackendDisabled, fault.BackupTimerStopped, fault.ArchiveTimelineAhead, fault.WatchDown)},
 		{codes(fault.TwoPrimaryClusters), isAnywhere, codes(fault.TwoPrimaryClusters)},
 		{lostConnections(), sharesSuspect, symptoms().with(fault.VirtualIPConflict)},
 		{codes(fault.PacketLoss), sharesSuspect, lag().with(fault.CheckFailed, fault.RegionUnreachable)},
@@ -67,6 +67,8 @@ func listMemberRules() table {
 
 		{failedStart().with(fault.SecondPrimary), isSameService, join(failedStart(), brokenReplica(), lag())},
 		{brokenServer(), isSuspect, serverSymptoms()},
+		{join(brokenMachine(), brokenCertificate()), isSameHost, codes(fault.WatchDown)},
+		{codes(fault.FileMissing, fault.NotInstalled), isSameService, codes(fault.WatchDown)},
 		{codes(fault.StoppedWhilePaused, fault.PausedWithoutLeader), isAnywhere, codes(fault.PatroniPaused)},
 		{codes(fault.PatroniUnreachable), sharesSuspect, replicaSymptoms().with(fault.PatroniUnreachable,
 			fault.NoLeader, fault.ElectionStuck, fault.ReplicaDiverged)},

@@ -175,7 +175,7 @@ func (r Run) SettleTime(faults []runner.Event) time.Duration {
 	if r.Failed || hasOpenProcedure(faults) {
 		return 0
 	}
-	faults = dropClientsOwn(faults)
+	faults = slices.DeleteFunc(dropClientsOwn(faults), isLostCommits)
 	var longest time.Duration
 	explained := false // by a lasting fault that comes earlier
 	for _, e := range faults {

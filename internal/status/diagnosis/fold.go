@@ -56,6 +56,10 @@ func Fold(ordered []runner.Event, queried []string) []Fault {
 	if len(ordered) == 0 {
 		return nil
 	}
+	lostCommits, rest := partition(ordered, isLostCommits)
+	if len(lostCommits) > 0 && len(rest) > 0 {
+		return append(Fold(lostCommits, queried), Fold(rest, queried)...)
+	}
 	losses, rest := foldLosses(ordered)
 	network, rest := foldLinks(rest, queried)
 	network = append(losses, network...)
@@ -68,6 +72,10 @@ func Fold(ordered []runner.Event, queried []string) []Fault {
 	}
 	return append(f.faults, network...)
 }
+
+// isLostCommits reports whether a fault is about lost commits. It is shown first, and neither has a cause nor explains
+// the present state.
+func isLostCommits(e runner.Event) bool { return e.Finding.Code == fault.CommitsLost }
 
 // Flatten returns each cause, followed by its repeats and effects with Effect set.
 func Flatten(faults []Fault) (events []runner.Event) {
@@ -168,6 +176,12 @@ func suspectsOf(e runner.Event) []string {
 
 // Diagnose is Fold and Assess, with the cures that depend on the state of the whole cluster.
 func Diagnose(records, ordered []runner.Event, queried []string) ([]Fault, runner.Impact) {
+	lostCommits, ordered := partition(ordered, isLostCommits)
+	faults, impact := diagnoseState(records, ordered, queried)
+	return append(AddNextCommands(Fold(lostCommits, queried), queried), faults...), impact
+}
+
+func diagnoseState(records, ordered []runner.Event, queried []string) ([]Fault, runner.Impact) {
 	faults, impact := Fold(ordered, queried), Assess(records, ordered, queried)
 	if len(faults) == 0 {
 		return nil, impact

@@ -210,3 +210,17 @@ func TestRemovalIsAdvisedOnlyWhileTheRestWorks(t *testing.T) {
 		}
 	}
 }
+
+func TestLostCommitsComeFirstAndStandAlone(t *testing.T) {
+	lost := report("db2", "lost", fault.CommitsLost, runner.LayerReplication)
+	stopped := report("db2", "stopped", fault.ClusterStopped, runner.LayerProcedure)
+	for _, others := range [][]runner.Event{{failLogin("db1")}, {stopped}, {fillDisk("db2"), noStream}, nil} {
+		ordered := Order(append(others, lost), allHosts)
+		diagnosed, _ := Diagnose(nil, ordered, allHosts)
+		for _, faults := range [][]Fault{Fold(ordered, allHosts), diagnosed} {
+			if !isLostCommits(faults[0].Cause) || len(faults[0].Effects) > 0 || len(faults) != 1+min(len(others), 1) {
+				t.Errorf("got\n%s", formatFolded(faults))
+			}
+		}
+	}
+}

@@ -107,6 +107,9 @@ func (v views) isFailoverPromised(leader string) bool {
 
 func mayPreventFailover(e runner.Event) bool {
 	f := e.Finding
+	if codes(fault.CommitsLost, fault.WatchDown).has(e) {
+		return false
+	}
 	return f.Layer <= runner.LayerReplication && f.Layer != runner.LayerMachine && !isOver(e) ||
 		f.Stops&runner.Failover != 0 || codes(fault.PatroniPaused, fault.MemberSettingDiffers, fault.BackendDisabled,
 		fault.BalancerTLSFailed, fault.DataCorrupted, fault.ChecksumFailures, fault.MajorUpgradeNeeded).has(e)
