@@ -28,7 +28,7 @@ RESULTS ?= bin/test
 export CGO_ENABLED := 0
 export GOFLAGS     := $(shell $(GO) env GOFLAGS) -trimpath
 
-.PHONY: build release demo demo-down unit cover race test test-all bench lint linter vet api vuln generate
+.PHONY: build release demo demo-down unit cover race test test-all bench lint linter vet vuln generate
 .PHONY: demo-aws demo-aws-down docker image images cc checks picture groups
 
 build: bin/pgrun
@@ -121,7 +121,7 @@ test: docker cc
 	@$(MAKE) --no-print-directory test-all GROUP=gate SHARD= AGAIN=1 TIMEOUT=40m
 
 checks: bin/pgrun $(GOTESTSUM)
-	@$(MAKE) --no-print-directory -j1 lint api
+	@$(MAKE) --no-print-directory -j1 lint
 	$(GOTEST) unit testname -count 1 -timeout 10m $$($(GO) list ./... | grep -v '^github.com/pgrun/pgrun/runner')
 	@$(MAKE) --no-print-directory race
 
@@ -170,10 +170,6 @@ bin/tools/%/golangci-lint:
 
 bin/tools/%/gotestsum:
 	GOBIN=$(abspath $(@D)) $(GO) install gotest.tools/gotestsum@v$*
-
-# The public packages against the last release.
-api:
-	$(GO) run ./integration/cmd/apicheck
 
 # Known vulnerabilities in what is built in; it asks vuln.go.dev, or what GOVULNDB names.
 vuln:

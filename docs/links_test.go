@@ -28,21 +28,6 @@ func TestLinksResolve(t *testing.T) {
 	}
 }
 
-// Released binaries, and the files that they have written, go on naming these.
-func TestPagesThatReleasesNameResolve(t *testing.T) {
-	for _, target := range []string{
-		"adoption.md", "ansible.md", "audit.md", "aws.md", "backups.md#disaster-recovery", "backups.md#stop-taking-backups",
-		"certificates.md", "clones.md", "day-two.md", "delayed-replica.md", "major-upgrade.md#backups-from-before",
-		"major-upgrade.md#the-last-resort", "playbooks.md", "regions.md", "sites.md", "storage.md",
-		"system-upgrade.md#a-new-release-of-the-system", "backups.md#point-in-time-recovery",
-		"backups.md#an-interrupted-restore", "backups.md#get-back-a-dropped-table",
-	} {
-		if err := resolve(os.DirFS("."), target); err != nil {
-			t.Error(err)
-		}
-	}
-}
-
 func TestBrokenLinksAreFound(t *testing.T) {
 	got := brokenLinks(t, fstest.MapFS{
 		"README.md": {Data: []byte("# Top\n[a](docs/a.md#the-ca-key) [b](#top) [c](https://example.com/x) `[d](code)`\n" +

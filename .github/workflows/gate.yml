@@ -11,7 +11,7 @@ jobs:
     steps:
       - uses: actions/checkout@v6
         with:
-          fetch-depth: 0 # lint and the API check compare with the releases
+          fetch-depth: 0 # lint and the tests read former releases
           persist-credentials: false
       - uses: ./.github/actions/go
       - uses: ./.github/actions/lab

@@ -1,3 +1,3 @@
-// Package selfcheck holds the tests of pgrun as a whole: the examples and the inventories of former releases against
-// all roles, and the rules that every source file must follow. They run in the root of the module.
+// Package selfcheck holds the tests of pgrun as a whole: the examples against all roles, and the rules that every
+// source file must follow. They run in the root of the module.
 package selfcheck

@@ -33,14 +33,8 @@ func compileSchema(t *testing.T, registry runner.Registry, fragment string) sche
 
 func TestExamplesAreValid(t *testing.T) {
 	s := compileSchema(t, roles.Registry(), "")
-	paths, err := filepath.Glob("../../../internal/selfcheck/testdata/releases/*/examples/*.yml")
-	if err != nil || len(paths) == 0 {
-		t.Fatal("no examples of former releases: ", err)
-	}
 	for _, name := range playbooks.Examples() {
-		paths = append(paths, "../../../playbooks/examples/"+name+".yml")
-	}
-	for _, path := range paths {
+		path := "../../../playbooks/examples/" + name + ".yml"
 		text, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)

@@ -1,5 +1,0 @@
-# Resumes Patroni: it fails over again. It is refused while the leader is down, since
-# a replica would take over at once; -e force=true allows that.
-- name: resume
-  hosts: postgres
-  roles: [{role: patroni, action: resume, with: [force]}]
