@@ -1,0 +1,85 @@
+//go:build integration
+
+package releases
+
+import (
+	"maps"
+	"testing"
+	"time"
+
+	"github.com/pgrun/pgrun/integration/internal/harness"
+	"github.com/pgrun/pgrun/integration/internal/scenario"
+	"github.com/pgrun/pgrun/integration/lab"
+)
+
+// format7 is the commit of release 0.7.0, which has format version 7.
+const format7 = "b247cd2a"
+
+// format7Inventory is a small form of the release's reference: the pooler is on the balancer.
+const format7Inventory = `all:
+  vars:
+    cluster: {name: orders}
+    pki: {ca_certificate: !file ca.crt, ca_key: !file secrets/ca.key, required: true, members: true}
+    haproxy: {statistics_password: !file secrets/statistics}
+    pgbouncer: {password: !file secrets/pooler}
+    patroni:
+      superuser_password: !file secrets/superuser
+      replication_password: !file secrets/replication
+      rewind_password: !file secrets/rewind
+      restapi_password: !file secrets/restapi
+    postgres:
+      roles: [{name: app, password: !file secrets/app}]
+      databases: [{name: app, owner: app}]
+  hosts:
+    db1: {ansible_host: 10.0.0.11}
+    db2: {ansible_host: 10.0.0.12}
+    db3: {ansible_host: 10.0.0.13}
+    lb1: {ansible_host: 10.0.0.21}
+  children:
+    etcd: {hosts: {db1: {}, db2: {}, db3: {}}}
+    postgres: {hosts: {db1: {}, db2: {}, db3: {}}}
+    balancers: {hosts: {lb1: {}}}
+    poolers: {hosts: {lb1: {}}}
+`
+
+// TestClusterOfFormat7 takes over a cluster that release 0.7.0 has built, while clients write through its balancer and
+// its pooler. The cluster must then survive the loss of its leader's host.
+func TestClusterOfFormat7(t *testing.T) {
+	t.Parallel()
+	former := harness.BuildRelease(t, format7)
+	c := harness.StartLab(t, lab.Config{Name: "format-7", Ready: true, Hosts: []string{"db1", "db2", "db3", "lb1"}})
+	harness.Must(t, c.Describe(t.Context(), former.Binary(), format7Inventory))
+	former.Run(t, c, "site.yml")
+	c.AwaitSyncReplica(t, "quorum_standby")
+	stored, leader, started := storeRows(t, c), c.Leader(t), c.PostmasterStartTimes(t)
+	const currentTimeline = "SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)"
+	timeline := harness.SQL(t, leader, currentTimeline)
+
+	writers := map[string]*harness.Traffic{
+		"balancer": c.StartWriting(t, "balanced"), "pooler": harness.WriteTo(t, c.Endpoint(t, 6432), "pooled"),
+	}
+	r := c.Site(t).Want(t, 0)
+	t.Logf("measured: the first run over 0.7.0: %d changes in %.0f s", len(r.Changes()), r.Took.Seconds())
+	scenario.CheckSecondRun(t, c)
+	for through, w := range writers {
+		w.AwaitWrites(t, 10*time.Second)
+		w.Finish(t, "the first run over 0.7.0, through the "+through, harness.UndisturbedGap)
+		if w.Ledger.Errors > 0 {
+			t.Errorf("%d errors through the %s, the last %v", w.Ledger.Errors, through, w.Ledger.Last)
+		}
+	}
+	if now := c.PostmasterStartTimes(t); !maps.Equal(now, started) {
+		t.Errorf("PostgreSQL was restarted: %v, before %v", now, started)
+	}
+	if now := c.Leader(t); now.Name != leader.Name {
+		t.Fatalf("the leader has moved from %s to %s", leader.Name, now.Name)
+	}
+	if now := harness.SQL(t, leader, currentTimeline); now != timeline {
+		t.Errorf("the timeline has changed from %s to %s", timeline, now)
+	}
+	c.CheckHealthy(t)
+
+	scenario.FailoverUnderLoad(t, c)
+	checkStoredRows(t, c, stored)
+	c.CheckHealthy(t)
+}
