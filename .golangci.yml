@@ -143,6 +143,7 @@ linters:
             - github.com/pgrun/pgrun/inventory$
             - github.com/pgrun/pgrun/modules
             - github.com/pgrun/pgrun/playbooks$
+            - github.com/pgrun/pgrun/roles/etcd/api$
             - github.com/pgrun/pgrun/roles/pgbackrest/repo$
             - github.com/pgrun/pgrun/runner$
             - github.com/pgrun/pgrun/runner/engine$

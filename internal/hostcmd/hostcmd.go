@@ -16,6 +16,7 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/internal/hostcmd/balancer"
 	"github.com/pgrun/pgrun/internal/hostcmd/clonesource"
+	"github.com/pgrun/pgrun/internal/hostcmd/failover"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
@@ -39,6 +40,7 @@ const exitUnknown = 127
 func allCommands() []helper.Command {
 	return slices.Concat(archive.Commands(), backup.Commands(), balancer.Commands(), metrics.Commands(),
 		upgrade.Commands(),
+		failover.Commands(),
 		region.Commands(), walscan.Commands(), clonesource.Commands(), ldapwatch.Commands(),
 		[]helper.Command{inert.Make(), prefetch.Batch(), replica.CopyLeader(), logstream.Command(),
 			memory.FitKernel(), memory.FitPatroni(), upkeep.Command(),

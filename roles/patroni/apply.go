@@ -23,6 +23,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/internal/hardening"
 	"github.com/pgrun/pgrun/roles/patroni/internal/memberslot"
 	"github.com/pgrun/pgrun/roles/patroni/internal/upkeep"
+	"github.com/pgrun/pgrun/roles/patroni/internal/watch"
 	"github.com/pgrun/pgrun/roles/patroni/probe"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pgbouncer"
@@ -66,7 +67,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 			return err
 		}
 	}
-	return inOrder(r.dropSlotCopies, upkeep.Ensure, r.awaitSyncReplica)(ctx, t)
+	return inOrder(r.dropSlotCopies, upkeep.Ensure, r.ensureWatch, r.awaitSyncReplica)(ctx, t)
 }
 
 // configurePatroni writes Patroni's files and starts Patroni. The loading result reports whether Patroni has a new
@@ -114,13 +115,16 @@ func (r *Role) writeFiles(ctx context.Context, t *runner.Target) (changed bool, 
 	if err := inOrder(ensureClientCA, hardening.Ensure)(ctx, t); err != nil {
 		return false, err
 	}
+	wrappers := watch.EnsureWrappers(member.Paths(t.View).Bin, member.Major(t.View))
+	if err := t.Ensure(ctx, append([]modules.Module{program.Install()}, wrappers...)...); err != nil {
+		return false, err
+	}
 	return change != nil, t.Ensure(ctx,
 		modules.File{Path: probe.File(t.Cluster), Absent: true, IsMarker: true},
 		modules.Directory{Path: path.Dir(conf.Path), Attributes: modules.Root(0o755)},
 		modules.Directory{Path: "/etc/systemd/system/patroni.service.d", Attributes: modules.Root(0o755)},
 		conf.DropIn(member.Paths(t.View).Data, t.Facts.Container),
 		conf.StopTimeout(),
-		program.Install(),
 		startup.RepairPassfile(),
 		r.newGuard(t.View).Track(conf.Step(content)),
 		conf.FitMemory(ctx, t.Observer),

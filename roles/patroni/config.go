@@ -18,6 +18,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/status/startup"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/internal/hardening"
+	"github.com/pgrun/pgrun/roles/patroni/internal/watch"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -187,8 +188,9 @@ func (r *Role) renderConfig(o *runner.Observer, machine postgres.Machine, limit 
 			BaseBackup:    []any{map[string]string{"checkpoint": "fast"}},
 			// These are set locally so that nobody can make Patroni run other programs by editing the configuration in etcd.
 			Callbacks:  roleChangeCallbacks(o.Host, roleChangeCommand(paths, pg.Port, o.Host.Archive())),
-			BinName:    map[string]string{},
-			PrePromote: region.MayLead(o.View, freeSpaceCommand(paths.Data)), BeforeStop: beforeStop(paths),
+			BinName:    watch.ListWrappers(c.PostgresVersion),
+			PrePromote: watch.AddProof(region.MayLead(o.View, freeSpaceCommand(paths.Data))),
+			BeforeStop: beforeStop(paths),
 		},
 		Watchdog: watchdogConfig{Mode: r.Watchdog, Device: r.WatchdogDevice, SafetyMargin: r.effectiveMargin(),
 			Identity: r.identity},

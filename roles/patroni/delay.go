@@ -71,9 +71,9 @@ func (r *Role) validateDelay(v *runner.View) {
 		v.Problem("tags.failover_priority", "has no effect with %s: a delayed replica never becomes the leader", delayKey)
 	case r.Tags.CloneFrom:
 		v.Problem("tags.clonefrom", "would make new replicas clone the outdated data of a delayed replica: remove this tag")
-	case r.SynchronousMode == synchronousAuto && v.Size("postgres") >= 3 && !rest.SurvivesLoss(v):
-		v.Warning(delayKey, "leaves fewer than three members that can be synchronous, so synchronous_mode \"auto\" means "+
-			"\"off\", and a failover may lose the last commits: add a host, or set synchronous_mode to \"on\" or \"off\"")
+	case r.SynchronousMode == synchronousAuto && v.Size("postgres") >= 3 && !rest.IsSynchronousByDefault(v):
+		v.Warning(delayKey, "leaves no replica that can be synchronous, so synchronous_mode \"auto\" means \"off\", and "+
+			"the loss of the leader may lose the last commits: add a host, or set synchronous_mode to \"off\"")
 	}
 }
 

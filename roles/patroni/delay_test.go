@@ -21,7 +21,8 @@ func TestValidateDelay(t *testing.T) {
 	const hour, on, two = "recovery_min_apply_delay: 1h, ", "synchronous_mode: on, ", "synchronous_node_count: 2"
 	for _, c := range []struct{ db1, db2, db3, want string }{
 		{on, on, on + hour, ""},
-		{"", "", hour, "warning: recovery_min_apply_delay: leaves fewer than three members"},
+		{"", "", hour, ""},
+		{"", hour, hour, "warning: recovery_min_apply_delay: leaves no replica that can be synchronous"},
 		{hour, hour, hour, "problem: recovery_min_apply_delay: is set on all database hosts"},
 		{"", "", "recovery_min_apply_delay: -1h", "problem: recovery_min_apply_delay: -1h is out of range"},
 		{"", "", "recovery_min_apply_delay: 597h", "problem: recovery_min_apply_delay: 597h is out of range"},
@@ -39,9 +40,10 @@ func TestValidateDelay(t *testing.T) {
 	}
 }
 
-func TestAutoDoesNotCountADelayedReplica(t *testing.T) {
-	for section, want := range map[string]string{"": "on", "recovery_min_apply_delay: 1h": "off"} {
-		view, _ := withSections("", "", section).View(t, "db1", "patroni")
+func TestAutoNeedsAReplicaThatCanBeSynchronous(t *testing.T) {
+	const hour = "recovery_min_apply_delay: 1h"
+	for section, want := range map[string]string{"": "on", hour: "off", "tags: {nosync: true}": "off"} {
+		view, _ := withSections("", hour, section).View(t, "db1", "patroni")
 		if got := rest.SynchronousMode(view); got != want {
 			t.Errorf("%q: %s, want %s", section, got, want)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/internal/hardening"
 	"github.com/pgrun/pgrun/roles/patroni/internal/upkeep"
+	"github.com/pgrun/pgrun/roles/patroni/internal/watch"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -37,5 +38,6 @@ func (*Role) Footprints(ctx context.Context, o *runner.Observer, c runner.Claims
 	f.Data, err = shutdown.FindData(ctx, o)
 	return []runner.Footprint{
 		f, region.Footprint(), endpoints.Footprint(), endpoints.ImportFootprint(), upkeep.Footprint(),
+		watch.Footprint(),
 	}, err
 }

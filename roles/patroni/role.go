@@ -69,11 +69,15 @@ type Role struct {
 	// The TCP port of the REST API on each host. The default is Patroni's own.
 	RestPort int `yaml:"rest_port"`
 
-	// The recovery time objective: the longest time that clients behind the balancers are without a leader after it is
-	// lost. The presets are "fast" (29 s), "norm" (41 s), "safe" (83 s) and "wide" (150 s). The shorter the time, the more
-	// easily a slow network or disk triggers a failover. Use "norm" for one site, and "safe" or "wide" across regions. The
-	// preset supplies the defaults of ttl, loop_wait, retry_timeout and primary_start_timeout.
+	// The recovery time objective: how soon a lost leader is replaced. The presets are "fast" (about 5 s), "norm" (8 s),
+	// "safe" (83 s) and "wide" (150 s). The first two need early_failover, and take up to 35 s and 41 s without it. The
+	// shorter the time, the more easily a slow network triggers a failover. Use "norm" for one site, and "safe" or "wide"
+	// across regions. The preset supplies the defaults of ttl, loop_wait, retry_timeout and primary_start_timeout.
 	RTO string `yaml:"rto"`
+	// Whether the replicas release the key of a leader that does not serve, instead of waiting until it expires. They do so
+	// once its host has been silent for 2, 4, 10 or 20 s, by the rto preset. The default, "auto", means "on" with "fast" and
+	// "norm". Neither has an effect while commits are asynchronous. "off" always waits. See docs/failover.md.
+	EarlyFailover string `yaml:"early_failover" config:"onoff"`
 	// The lifetime of the leader key, in seconds. 0 uses the rto preset: 20, 30, 60 or 120. It must be at least 20, and at
 	// least loop_wait plus twice retry_timeout.
 	TTL int `yaml:"ttl"`
@@ -85,7 +89,7 @@ type Role struct {
 	// The seconds that a crashed leader has to restart before a replica takes over. 0 uses the rto preset: 15, 25, 45 or
 	// 95. With Patroni's own default, 300, a leader that cannot start causes a five-minute outage. -1 sets Patroni's
 	// value to 0: a replica takes over at once, without waiting for a crash recovery. With asynchronous replication, any
-	// crash may then lose commits.
+	// crash may then lose commits. Unless this is set, early_failover replaces a crashed leader after 2 s.
 	PrimaryStartTimeout int `yaml:"primary_start_timeout"`
 	// The highest rate, in MiB a second (1 to 1024), at which this host copies the leader or a standby cluster's source.
 	// It counts the bytes after compression, and not the WAL. 0 is no limit. A copy from a backup is not limited.
@@ -97,10 +101,10 @@ type Role struct {
 	MaximumLagOnFailover int64 `yaml:"maximum_lag_on_failover"`
 	// Whether a commit waits for a synchronous replica. With "off" it does not, and a failover may lose the last commits.
 	// With "on" it waits for one replica, so an acknowledged commit survives the loss of the leader. "quorum" is like
-	// "on", but waits for whichever replica confirms first; it needs Patroni 4. The default is "auto". With three or more
-	// database hosts, "auto" means "quorum" if Patroni supports it on all of them, and "on" otherwise. With fewer hosts it
-	// means "off", since losing one would leave no replica to wait for. Waiting adds one round trip to a commit. When no
-	// replica is left, "on" and "quorum" continue without one.
+	// "on", but waits for whichever replica confirms first; it needs Patroni 4. The default is "auto". With two or more
+	// database hosts, "auto" means "quorum" if Patroni supports it on all of them, and "on" otherwise. It means "off" if
+	// the only replica is delayed or has the tag nosync. Waiting adds one round trip to a commit. When no replica is left,
+	// "on" and "quorum" continue without one, after a pause of up to ttl seconds.
 	SynchronousMode string `yaml:"synchronous_mode" config:"onoff"`
 	// Blocks commits while no synchronous replica is left, instead of continuing without one.
 	SynchronousModeStrict bool `yaml:"synchronous_mode_strict"`
@@ -208,7 +212,7 @@ type Tags struct {
 // New returns the inventory's patroni section with its defaults.
 func New() runner.Role {
 	return &Role{
-		Namespace: "/service", RestPort: 8008, RTO: "norm",
+		Namespace: "/service", RestPort: 8008, RTO: "norm", EarlyFailover: earlyAuto,
 		MaximumLagOnFailover: 32 << 20, SynchronousMode: synchronousAuto,
 		LongestTransaction: 15, Locale: "C.UTF-8", Watchdog: "automatic", WatchdogDevice: "/dev/watchdog", WatchdogSafetyMargin: safetyMargin, Unmanaged: "report",
 	}
@@ -266,6 +270,7 @@ func (r *Role) resolveTiming() member.Timing {
 	if r.PrimaryStartTimeout == -1 { // 0 selects the preset
 		t.PrimaryStartTimeout = 0
 	}
+	t.IsEarly = r.EarlyFailover == earlyOn || r.EarlyFailover == earlyAuto && t.IsEarly
 	return t
 }
 

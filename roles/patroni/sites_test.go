@@ -147,7 +147,7 @@ func TestValidateSites(t *testing.T) {
 		{witnessed("{synchronous_site: true, synchronous_node_count: 1}"), "problem: synchronous_node_count: 1 is too low"},
 		{witnessed("{synchronous_site: true, synchronous_mode: off}"), "problem: synchronous_site: has no effect"},
 		{witnessed("{synchronous_site: true, synchronous_mode_strict: true}"), "warning: synchronous_mode_strict: does not"},
-		{multiSiteCluster(asked, "a b", "c", ""), "problem: synchronous_site: has no effect"},
+		{multiSiteCluster(asked, "a b", "c", ""), ""},
 		{threeMembers(asked), "problem: synchronous_site: needs database hosts at two sites"},
 		{multiSiteCluster(asked, "a a a", "b", ""), "problem: synchronous_site: needs database hosts at two sites"},
 		{withHostSection(multiSiteCluster(asked, "a a b", "", ""), 2, "tags: {nosync: true}"),

@@ -33,6 +33,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/sites"
+	"github.com/pgrun/pgrun/roles/patroni/internal/watch"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
@@ -85,6 +86,10 @@ func (r *Role) readStatus(ctx context.Context, o *runner.Observer, measures bool
 		status.AddFindings(service.MissingFiles(ctx, o, "Patroni", conf.Path)...)
 	}
 	status.AddFindings(reconnection.CheckCertificateFile(ctx, o)...)
+	status.AddFindings(watch.FindLostCommits(ctx, o, member.Paths(o.View).Data)...)
+	if !down {
+		status.AddFindings(watch.FindStopped(ctx, o)...)
+	}
 	if sites.Of(o.View).Several() {
 		status.Add("site", o.Host.Site)
 	}

@@ -32,7 +32,7 @@ func (r *Role) publishedMode(v *runner.View) string {
 	switch {
 	case r.SynchronousMode != synchronousAuto:
 		return r.SynchronousMode
-	case rest.SurvivesLoss(v):
+	case rest.IsSynchronousByDefault(v):
 		return synchronousOn
 	}
 	return synchronousOff

@@ -42,7 +42,7 @@ func TestSynchronousModeOfAll(t *testing.T) {
 		{"auto", "4.0.7 - 4.0.7", "true", "on"},
 		{"auto", "4.0.7 - 4.0.7", `"quorum"`, "quorum"},
 		{"auto", "4.0.7 - 4.0.7", "false", "on"},
-		{"auto", "4.0.7 4.0.7", "true", "off"},
+		{"auto", "4.0.7 4.0.7", "true", "quorum"},
 		{"auto", "4.0.7", "false", "off"},
 		{"on", "4.0.7 4.0.7", "false", "on"},
 		{"off", "4.0.7 4.0.7 4.0.7", `"quorum"`, "off"},

@@ -50,6 +50,7 @@ func (r *Role) Validate(v *runner.View) {
 	if r.CopyMaxRateMB < 0 || r.CopyMaxRateMB > 1024 {
 		v.Problem("copy_max_rate_mb", "%d is out of pg_basebackup's range; use 1 to 1024, or 0 for no limit", r.CopyMaxRateMB)
 	}
+	r.validateEarlyFailover(v)
 	r.validateSynchronous(v)
 	r.validateSynchronousSite(v)
 	if !localeForm.MatchString(r.Locale) {
@@ -191,8 +192,8 @@ func (r *Role) validateSynchronous(v *runner.View) {
 		v.Problem("synchronous_mode", "%q is not a mode; use \"auto\", \"off\", \"on\" or \"quorum\"", r.SynchronousMode)
 	case !r.isSynchronous(v):
 		if r.SynchronousModeStrict {
-			v.Problem("synchronous_mode_strict", "has no effect while synchronous_mode is off (auto means off with fewer "+
-				"than three hosts)")
+			v.Problem("synchronous_mode_strict", "has no effect while synchronous_mode is off (auto means off if no "+
+				"replica can be synchronous)")
 		}
 	case r.nodeCount(v) > standbys:
 		v.Problem("synchronous_node_count", "%d synchronous replicas are required, but the cluster has %d%s",

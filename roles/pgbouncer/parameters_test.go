@@ -70,7 +70,7 @@ func TestAParameterOfANewerVersionIsRefused(t *testing.T) {
 
 func TestTheWaitFollowsTheRTO(t *testing.T) {
 	for _, c := range []struct{ patroni, section, want string }{
-		{"rto: fast", "", "35"}, {"rto: wide", "", "155"}, {"ttl: 40", "", "56"}, {"", "wait_for_failover: false", ""},
+		{"rto: fast", "", "40"}, {"rto: wide", "", "155"}, {"ttl: 40", "", "56"}, {"", "wait_for_failover: false", ""},
 	} {
 		cluster, h := inFront(t, password+"\n"+c.section), newMachine("1.24.1-1")
 		cluster.Hosts[0].Sections["patroni"] = c.patroni

@@ -13,7 +13,7 @@ func TestHostsExportSynchronousMode(t *testing.T) {
 	for _, test := range []struct {
 		mode        string
 		hosts, want int
-	}{{"auto", 3, 1}, {"auto", 2, 0}, {"off", 3, 0}, {"on", 2, 1}, {"quorum", 3, 1}, {"on", 1, 0}} {
+	}{{"auto", 3, 1}, {"auto", 2, 1}, {"off", 3, 0}, {"on", 2, 1}, {"quorum", 3, 1}, {"on", 1, 0}} {
 		c, h := monitoredCluster(t, "password: "+password), bareHost()
 		c.Hosts[0].Sections["patroni"] = "synchronous_mode: '" + test.mode + "'"
 		for i := 2; i <= test.hosts; i++ {

@@ -1,5 +1,5 @@
-// Package upkeep does what PostgreSQL does not do for itself: it limits the size of the log, and ends a shutdown that
-// would never finish. A timer runs it as the user postgres.
+// Package upkeep does what PostgreSQL does not do for itself: it limits the size of the log, ends a shutdown that
+// would never finish, and removes the old WAL of rewinds. A timer runs it as the user postgres.
 package upkeep
 
 import (
@@ -8,6 +8,7 @@ import (
 	"os"
 	"strconv"
 
+	"github.com/pgrun/pgrun/internal/hostcmd/failover"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
 )
@@ -27,5 +28,6 @@ func run(ctx context.Context, args []string, std helper.Stdio) (int, error) {
 	}
 	s := server{proc: "/proc", data: log.DataDir, signal: sendSignal}
 	limiter := logLimiter{log: log, maxBytes: int64(megabytes) << 20, reopen: s.reopenLog, out: std.Out}
-	return 0, errors.Join(limiter.enforce(), s.endStuckShutdown(ctx, std.Out)) // each is needed without the other
+	// Each is needed without the others.
+	return 0, errors.Join(limiter.enforce(), s.endStuckShutdown(ctx, std.Out), failover.ExpireDiscardedWAL(log.DataDir))
 }

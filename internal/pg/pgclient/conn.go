@@ -20,6 +20,14 @@ var (
 	ErrCopy       = errors.New("COPY cannot use STDIN or STDOUT here")
 )
 
+// ServerError is an error that the server has reported.
+type ServerError struct {
+	Code string // the SQLSTATE
+	text string
+}
+
+func (e *ServerError) Error() string { return e.text }
+
 // maxReply limits the size of a query result, in bytes.
 const maxReply = 16 << 20
 
@@ -111,7 +119,7 @@ func describeError(err error) error {
 		if reported.Hint != "" {
 			text += "\nHINT:  " + reported.Hint
 		}
-		return errors.New(text)
+		return &ServerError{Code: reported.Code, text: text}
 	}
 	if _, is := errors.AsType[*pgproto3.ExceededMaxBodyLenErr](err); is {
 		return errors.New("either the server is not PostgreSQL, or it sent a row of more than 16 MiB")

@@ -125,17 +125,9 @@ type operation struct {
 // ifUnchanged applies a change if the key is at the given revision, and returns the new revision. Otherwise it returns
 // the key's current value and revision.
 func (c Client) ifUnchanged(ctx context.Context, key []byte, revision int64, change operation) (KeyValue, bool, error) {
-	type compare struct {
-		Key      []byte `json:"key"`
-		Target   string `json:"target"`
-		Result   string `json:"result"`
-		Revision int64  `json:"mod_revision,string"`
+	in := transaction{
+		[]comparison{hasRevision(key, revision)}, []operation{change}, []operation{{Range: &rangeRequest{Key: key}}},
 	}
-	in := struct {
-		Compare []compare   `json:"compare"`
-		Success []operation `json:"success"`
-		Failure []operation `json:"failure"`
-	}{[]compare{{key, "MOD", "EQUAL", revision}}, []operation{change}, []operation{{Range: &rangeRequest{Key: key}}}}
 	var answer struct {
 		Header    header
 		Succeeded bool

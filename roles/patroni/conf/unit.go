@@ -56,13 +56,18 @@ func DropIn(data string, container bool) modules.Module {
 // StopDropIn sorts after the main drop-in, and so overrides it.
 const StopDropIn = "/etc/systemd/system/patroni.service.d/pgrun_stop.conf"
 
-// StopTimeout keeps systemd from killing Patroni during a long shutdown. It is not part of the main drop-in, whose
-// change would restart the members.
+// StopTimeout keeps systemd from killing Patroni during a long shutdown, and has it restart a dead Patroni at once. It
+// is not part of the main drop-in, whose change would restart the members.
 func StopTimeout() modules.Module {
 	return WithDaemonReload(modules.File{Path: StopDropIn, Attributes: modules.Root(0o644), Content: `# Written by pgrun.
 [Service]
 # The last checkpoint, and the archiving after it, take as long as there is data to write.
 TimeoutStopSec=infinity
+# PostgreSQL goes on without Patroni, but the balancers need its REST API.
+# Before systemd 254, the pause does not grow when Patroni keeps failing.
+RestartSec=500ms
+RestartSteps=3
+RestartMaxDelaySec=5
 `})
 }
 

@@ -211,14 +211,25 @@ func Delayed(v *runner.View) []string {
 // Undelayed counts the members that are not delayed replicas.
 func Undelayed(v *runner.View) int { return v.Size("postgres") - len(Delayed(v)) }
 
-// SurvivesLoss reports whether a synchronous replica remains after the loss of one member.
-func SurvivesLoss(v *runner.View) bool { return Undelayed(v) >= 3 }
+// IsSynchronousByDefault reports whether synchronous_mode "auto" turns the mode on. It does not if that would leave the
+// only replica unable to take over.
+func IsSynchronousByDefault(v *runner.View) bool {
+	if Undelayed(v) != 2 {
+		return Undelayed(v) > 2
+	}
+	for p := range v.Each("postgres") {
+		if published, _ := PublishedBy(p); published.NoSync && published.Delay == 0 {
+			return false
+		}
+	}
+	return true
+}
 
 // SynchronousMode returns this host's effective synchronous_mode.
 func SynchronousMode(v *runner.View) string {
 	published, _ := PublishedBy(v.Host)
 	// Publish resolved "auto" before it was known which members are delayed, so correct its result.
-	if published.Auto && !SurvivesLoss(v) {
+	if published.Auto && !IsSynchronousByDefault(v) {
 		return "off"
 	}
 	return published.Synchronous

@@ -117,7 +117,7 @@ func SessionsEnded(ctx context.Context, o *runner.Observer) (string, error) {
     AND pid OPERATOR(pg_catalog.<>) pg_catalog.pg_backend_pid() ORDER BY xact_start LIMIT 1))
   FROM pg_catalog.pg_stat_activity WHERE backend_type OPERATOR(pg_catalog.=) 'client backend'
     AND pid OPERATOR(pg_catalog.<>) pg_catalog.pg_backend_pid()
-    AND application_name OPERATOR(pg_catalog.!~~) 'Patroni%';
+    AND application_name OPERATOR(pg_catalog.!~~) ALL ('{Patroni%,pgrun-watch}');
 `
 	var busy struct {
 		Sessions int

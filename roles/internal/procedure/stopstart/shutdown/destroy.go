@@ -293,8 +293,9 @@ func isDebianCluster(ctx context.Context, o *runner.Observer, i postgres.Install
 	return ours == nil, err
 }
 
-// copySuffix matches what restores, upgrades and rejoins append to a directory. An operator's own copy stays.
-var copySuffix = regexp.MustCompile(`^(\.(restored|upgrade|before-\d{8}-\d{6}|diverged-\d{8}T\d{6}Z))?$`)
+// copySuffix matches what restores, upgrades, rewinds and rejoins append to a directory. An operator's own copy stays.
+var copySuffix = regexp.MustCompile(
+	`^(\.(restored|upgrade|discarded-wal|before-\d{8}-\d{6}|diverged-\d{8}T\d{6}Z))?$`)
 
 // withCopies returns a directory, if it exists, and pgrun's copies of it.
 func withCopies(ctx context.Context, r modules.Reader, dir string) ([]string, error) {

@@ -1,0 +1,114 @@
+package failover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"syscall"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/hostcmd/failover/rules"
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/etcd/api"
+)
+
+// A leader that wakes from a freeze may find the leader key missing, and its Patroni then takes the key from its stale
+// cache. No promotion takes place, so no proof runs. Two things stop that leader: its watch, and the check of each
+// reload. Safety rests on the latter, since only a reload lets it commit without its voters, or gives it a replica.
+
+// isSuperseded reports whether this member's data is that of a primary which a promotion has replaced.
+func (m *member) isSuperseded(ctx context.Context, c *cluster) (bool, error) {
+	if c.Term.Leader == "" || c.Term.Leader == m.Name || !c.settings.isAutomatic() {
+		return false, nil
+	}
+	timeline, err := m.readPrimaryTimeline(ctx)
+	if timeline == 0 || !c.Term.Supersedes(m.Name, timeline) {
+		return false, err
+	}
+	isInProcedure, err := m.isInProcedure(ctx)
+	return err == nil && !isInProcedure, err
+}
+
+// fence stops this member's primary at once, and returns the leader key if the member has taken it.
+func (m *member) fence(ctx context.Context, c *cluster) error {
+	m.logf("stopping PostgreSQL: the promotion of %s has ended its timeline", c.Term.Leader)
+	// With this file, Patroni does not restart the server as a primary.
+	errs := []error{os.WriteFile(m.standbySignal(), nil, 0o600)}
+	if pid := m.findPostmaster(); pid != 0 {
+		errs = append(errs, syscall.Kill(pid, syscall.SIGQUIT))
+	}
+	if c.holder == m.Name {
+		_, err := m.handOver(ctx, c, c.Term.Leader, release{Reason: ReasonSuperseded})
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+// adopt records a promotion that pre_promote has not seen, such as the bootstrap, a restore or one before this release.
+func (m *member) adopt(ctx context.Context, c *cluster) error {
+	if c.holder != m.Name || c.Term.Leader == m.Name || !isPrimaryRole(c.members[m.Name].Role) {
+		return nil
+	}
+	timeline, err := m.readPrimaryTimeline(ctx)
+	if timeline == 0 || c.Term.Supersedes(m.Name, timeline) {
+		return err
+	}
+	term := rules.Term{
+		Format: rules.TermFormat, Leader: m.Name, Ended: timeline - 1, Fenced: timeline - 1, Proved: c.Term.Proved,
+	}
+	_, err = m.write(ctx, c, api.KeyValue{Key: m.key(termKey), Value: marshal(term)})
+	return err
+}
+
+// The exit codes of may-reload. Any other one lets the reload go on, so that a damaged binary stops no cluster.
+const (
+	exitRefused   = 3
+	exitUndecided = 4
+)
+
+// pg_file_settings reads the files without applying them.
+const changesReplication = `SELECT EXISTS (SELECT FROM pg_settings s
+  WHERE name IN ('synchronous_standby_names', 'primary_conninfo') AND setting <> coalesce(
+    (SELECT setting FROM pg_file_settings f WHERE f.name = s.name ORDER BY seqno DESC LIMIT 1), ''))`
+
+// checkReload returns the exit code of may-reload. While etcd does not respond, it allows what leaves replication
+// alone: renewing expired certificates must not need etcd.
+func (m *member) checkReload(ctx context.Context, timeout time.Duration) (int, error) {
+	for end := time.Now().Add(timeout); ; {
+		code, err := m.judgeReload(ctx)
+		if code != exitUndecided {
+			return code, err
+		}
+		querying, cancel := context.WithTimeout(ctx, requestTimeout)
+		row, _ := m.queryLocal(querying, changesReplication)
+		cancel()
+		if len(row) > 0 && row[0] == "f" {
+			return 0, nil
+		}
+		if time.Now().After(end) || modules.Pause(ctx, 250*time.Millisecond) != nil {
+			return exitUndecided, fmt.Errorf("pgrun: the reload of PostgreSQL is postponed: %w", err)
+		}
+	}
+}
+
+func (m *member) judgeReload(ctx context.Context) (int, error) {
+	c, err := m.readCluster(ctx)
+	if err != nil {
+		return exitUndecided, err
+	}
+	isSuperseded, err := m.isSuperseded(ctx, c)
+	if err != nil {
+		return exitUndecided, err
+	}
+	if isSuperseded {
+		return exitRefused, m.fence(ctx, c)
+	}
+	holder := c.members[c.holder]
+	if c.holder != m.Name && c.settings.isAutomatic() && isPrimaryRole(holder.Role) &&
+		c.Term.Supersedes(c.holder, holder.Timeline) {
+		return exitRefused, fmt.Errorf("pgrun: not following %s: the promotion of %s has ended its timeline", c.holder,
+			c.Term.Leader)
+	}
+	return 0, nil
+}

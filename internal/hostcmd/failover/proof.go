@@ -1,0 +1,231 @@
+package failover
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/hostcmd/failover/rules"
+	"github.com/pgrun/pgrun/roles/etcd/api"
+)
+
+const (
+	// proofInterval is the longest time between two looks at etcd.
+	proofInterval = 100 * time.Millisecond
+	// catchUpTime is how long a candidate that is behind may still be receiving the missing WAL.
+	catchUpTime = 300 * time.Millisecond
+	// maxReplayStall is how long replay may stand still before another replica is preferred.
+	maxReplayStall = 3 * time.Second
+)
+
+// proof is one run of pre_promote.
+type proof struct {
+	*member
+	tenure      int64
+	evidence    *evidence
+	polling     context.Context // ends with the tenure
+	stopPolling context.CancelFunc
+	began       time.Time
+	behindSince time.Time
+	replay      replayWatch
+	logged      string
+}
+
+// errRefused ends a proof with a result that waiting would not change.
+var errRefused = errors.New("this member is not promoted")
+
+// prove returns nil once this member may be promoted, and has recorded that in etcd. After an error Patroni releases the
+// leader key, and the member stays out of elections for ttl.
+//
+// A member that has lost the key waits until Patroni ends the command. Patroni would otherwise remember the failure,
+// and cancel the member's next promotion for it.
+func (m *member) prove(ctx context.Context) error {
+	p := &proof{member: m, began: time.Now(), evidence: newEvidence(), stopPolling: func() {}}
+	defer func() { p.stopPolling() }()
+	for timeout := time.Minute; ; {
+		c, err := m.readCluster(ctx)
+		if err == nil {
+			timeout = 2 * c.settings.ttl() // a lost member's key must have time to expire
+			err = p.attempt(ctx, c)
+		}
+		switch {
+		case err == nil, errors.Is(err, errRefused):
+			return err
+		case time.Since(p.began) > timeout:
+			return fmt.Errorf("%w: no proof after %s: %w", errRefused, timeout, err)
+		case time.Since(p.began) > time.Second && err.Error() != p.logged:
+			p.logged = err.Error()
+			m.logf("the promotion waits: %s", p.logged)
+		}
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-p.evidence.changed:
+		case <-time.After(proofInterval):
+		}
+	}
+}
+
+// attempt returns nil if the promotion may go on, and otherwise what it lacks.
+func (p *proof) attempt(ctx context.Context, c *cluster) error {
+	if c.holder != p.Name {
+		return errors.New("this member does not hold the leader key")
+	}
+	p.pollMembers(ctx, c)
+	own, others := p.evidence.weigh(c, p.Name)
+	if !own.isReplica() {
+		return errors.New("this member's WAL position is not known")
+	}
+	candidate := c.describeReplica(p.Name, own.node)
+	isForced, err := p.isForced(ctx, c)
+	if err != nil {
+		return err
+	}
+	written := c.State
+	if err := p.undoOwnSync(ctx, c); err != nil {
+		return err
+	}
+	verdict := c.Judge(candidate, others)
+	if !isForced {
+		if err := p.enforce(ctx, c, verdict); err != nil {
+			return err
+		}
+		if err := p.checkReplay(ctx, c, own.node, others); err != nil {
+			return err
+		}
+	}
+	term, sync := c.NextTerm(candidate, verdict.Outcome == rules.Proved)
+	if written.Sync.IsAlone(p.Name) {
+		sync = written.Sync
+	}
+	isWritten, err := p.write(ctx, c, p.appendSync([]api.KeyValue{{Key: p.key(termKey), Value: marshal(term)}}, sync)...)
+	if !isWritten {
+		return errors.Join(errors.New("the promotion is not yet recorded in etcd"), err)
+	}
+	p.logf("timeline %d ends at %s: %s", term.Ended, candidate.Position.LSN, describeProof(verdict))
+	return nil
+}
+
+func describeProof(verdict rules.Verdict) string {
+	if verdict.Outcome == rules.Proved {
+		return "this member has every acknowledged commit"
+	}
+	return "there is no proof that this member has every acknowledged commit"
+}
+
+// pollMembers starts to collect evidence. What was collected under an earlier tenure is void, since the members may
+// have followed another holder in between.
+func (p *proof) pollMembers(ctx context.Context, c *cluster) {
+	if p.tenure != c.tenure() {
+		p.stopPolling()
+		p.tenure, p.evidence = c.tenure(), newEvidence()
+		if r := c.release(); r.Reason != "" {
+			p.logf("the leader key of %s was released early: %s", r.From, r.Reason)
+		}
+		p.polling, p.stopPolling = context.WithCancel(ctx)
+	}
+	for name, key := range c.members {
+		p.evidence.poll(p.polling, name, func(ctx context.Context) (node, error) { return p.readNode(ctx, key.APIURL) })
+	}
+}
+
+// enforce returns nil if a verdict allows the promotion. Otherwise it passes the key on where that helps.
+func (p *proof) enforce(ctx context.Context, c *cluster, verdict rules.Verdict) error {
+	if verdict.Outcome != rules.Behind {
+		p.behindSince = time.Time{}
+	} else if p.behindSince.IsZero() {
+		p.behindSince = time.Now()
+	}
+	switch missing := strings.Join(verdict.Missing, ", "); verdict.Outcome {
+	case rules.Proved, rules.Unprovable:
+		return nil
+	case rules.Superseded:
+		why := "the promotion of " + verdict.Successor + " has ended this member's timeline"
+		if _, runs := c.members[verdict.Successor]; !runs {
+			return fmt.Errorf("%w: %s", errRefused, why)
+		}
+		return p.passKey(ctx, c, verdict.Successor, why)
+	case rules.Behind:
+		if verdict.Successor != "" && time.Since(p.behindSince) > catchUpTime {
+			return p.passKey(ctx, c, verdict.Successor, "it has more WAL")
+		}
+		return fmt.Errorf("one of %s has more WAL than this member", missing)
+	default:
+		return fmt.Errorf("too few of %s follow this member", missing)
+	}
+}
+
+// checkReplay returns nil unless this member's promotion would hang. A replay that only stands still, as in a recovery
+// conflict, goes on by itself, so it is accepted if no replica can take the key instead.
+func (p *proof) checkReplay(ctx context.Context, c *cluster, own node, others []rules.Replica) error {
+	isStopped := p.isReplayStopped()
+	if !isStopped && p.replay.isMoving(ctx, p.member, own) {
+		return nil
+	}
+	sync := c.TrustedSync()
+	successor := rules.ChooseBest(slices.DeleteFunc(others, func(r rules.Replica) bool {
+		return own.position().IsAhead(r.Position) || sync.Leader != "" && !sync.Has(r.Name)
+	}))
+	switch {
+	case successor == "" && !isStopped:
+		return nil
+	case successor != "" && (isStopped || time.Since(p.began) > maxReplayStall):
+		return p.passKey(ctx, c, successor, "this member's replay hangs")
+	}
+	return errors.New("this member's replay hangs")
+}
+
+// passKey always returns an error, since the member is not promoted.
+func (p *proof) passKey(ctx context.Context, c *cluster, to, why string) error {
+	isWritten, err := p.handOver(ctx, c, to, c.release())
+	if isWritten {
+		p.logf("passing the leader key to %s: %s", to, why)
+	}
+	return errors.Join(fmt.Errorf("%s is to be promoted instead", to), err)
+}
+
+// isForced reports whether an operator has chosen this member, and so accepts a loss: by failover.yml with force, by
+// Patroni's manual failover, or by promoting a standby cluster. Patroni empties /failover once the member has the key.
+func (p *proof) isForced(ctx context.Context, c *cluster) (bool, error) {
+	if c.release().IsForced || c.settings.Pause.isOn() || c.members[p.Name].Role == "standby_leader" {
+		return true, nil
+	}
+	kv := c.keys[failoverKey]
+	if kv.Revision > c.tenure() {
+		var err error
+		if kv, err = p.readEarlier(ctx, failoverKey, kv); err != nil {
+			return false, err
+		}
+	}
+	var request struct{ Leader, Member string }
+	return json.Unmarshal(kv.Value, &request) == nil && request.Member == p.Name && request.Leader == "", nil
+}
+
+// undoOwnSync gives c the voters of the last leader. Unless synchronous_mode is quorum, Patroni has replaced them by this
+// member alone before each attempt to promote it.
+func (p *proof) undoOwnSync(ctx context.Context, c *cluster) error {
+	if c.settings.Mode == "quorum" {
+		return nil
+	}
+	for kv := c.keys[syncKey]; c.IsSyncNewer && c.Sync.IsAlone(p.Name) && c.Term.Leader != p.Name; {
+		var err error
+		if kv, err = p.readEarlier(ctx, syncKey, kv); err != nil {
+			return err
+		}
+		c.setSync(kv)
+	}
+	return nil
+}
+
+// readEarlier returns a key as it was before a change, or the zero value if it did not exist or etcd has forgotten it.
+func (m *member) readEarlier(ctx context.Context, name string, change api.KeyValue) (api.KeyValue, error) {
+	kv, _, err := m.etcd.GetAt(ctx, m.key(name), change.Revision-1)
+	if refusal, is := errors.AsType[*api.Refusal](err); is && !refusal.Elsewhere() {
+		return api.KeyValue{}, nil
+	}
+	return kv, err
+}

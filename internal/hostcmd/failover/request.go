@@ -1,0 +1,55 @@
+package failover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/pgrun/pgrun/internal/hostcmd/failover/rules"
+)
+
+// ExitUnproved is the exit code of request-failover if no replica is known to have every acknowledged commit.
+const ExitUnproved = 3
+
+// requestFailover takes the leader key from the member named from, and returns who gets it. to may be "".
+func (m *member) requestFailover(ctx context.Context, from, to string, isForced bool) (successor string, code int,
+	err error,
+) {
+	for range 5 { // the leader may change /sync meanwhile
+		c, err := m.readCluster(ctx)
+		if err != nil {
+			return "", 1, err
+		}
+		if c.holder != from {
+			return c.holder, 0, nil
+		}
+		replicas := m.listReplicas(ctx, c, func(string) bool { return true })
+		successor, isProvable := chooseRequested(c.State, replicas, to)
+		switch {
+		case successor == "":
+			return "", 1, errors.New("no such replica runs and may be promoted")
+		case !isProvable && !isForced:
+			return "", ExitUnproved, fmt.Errorf("%s may lack acknowledged commits", successor)
+		}
+		isWritten, err := m.handOver(ctx, c, successor, release{Reason: ReasonRequested, IsForced: !isProvable})
+		if err != nil {
+			return "", 1, err
+		}
+		if isWritten {
+			return successor, 0, nil
+		}
+	}
+	return "", 1, errors.New("the cluster's keys in etcd keep changing")
+}
+
+// chooseRequested returns the replica to promote, and whether a proof can succeed.
+func chooseRequested(s rules.State, replicas []rules.Replica, to string) (successor string, isProvable bool) {
+	for i := range replicas {
+		replicas[i].CanLead = replicas[i].CanLead && (to == "" || replicas[i].Name == to)
+	}
+	if successor := s.ChooseSuccessor(replicas); successor != "" {
+		return successor, true
+	}
+	return rules.ChooseBest(slices.Clone(replicas)), false
+}

@@ -1,0 +1,135 @@
+package failover
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/host/controldata"
+	"github.com/pgrun/pgrun/internal/host/postmaster"
+	"github.com/pgrun/pgrun/internal/host/procfs"
+	"github.com/pgrun/pgrun/internal/pg/wal"
+	"github.com/pgrun/pgrun/modules"
+)
+
+// findPostmaster returns 0 if no server runs on this member's data directory.
+func (m *member) findPostmaster() int {
+	file, _ := postmaster.ReadLocal(m.PostgreSQL.DataDir)
+	if stat, isRunning := readProcess(file.PID); !isRunning || file.IsSingleUser || !postmaster.IsProgram(stat.Name) {
+		return 0
+	}
+	return file.PID
+}
+
+func readProcess(pid int) (procfs.Stat, bool) {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)) // it may have exited
+	return procfs.ParseStat(string(text))
+}
+
+func (m *member) standbySignal() string { return m.PostgreSQL.DataDir + "/standby.signal" }
+
+// readPrimaryTimeline returns 0 unless the data directory is that of a primary that runs or has crashed.
+func (m *member) readPrimaryTimeline(ctx context.Context) (int, error) {
+	if _, err := os.Stat(m.standbySignal()); err == nil {
+		return 0, nil
+	}
+	control, err := m.readControl(ctx)
+	if err != nil || control.State != controldata.InProduction {
+		return 0, err
+	}
+	return lastTimeline(control), nil
+}
+
+// lastTimeline counts a timeline that has no checkpoint yet.
+func lastTimeline(c controldata.Control) int { return max(c.Timeline, c.MinRecoveryTimeline) }
+
+func (m *member) readControl(ctx context.Context) (controldata.Control, error) {
+	output, err := m.command(ctx, "pg_controldata", m.PostgreSQL.DataDir).Output()
+	if err != nil {
+		return controldata.Control{}, fmt.Errorf("pg_controldata: %w", err)
+	}
+	return controldata.Parse(string(output)), nil
+}
+
+func (m *member) command(ctx context.Context, program string, args ...string) *exec.Cmd {
+	command := exec.CommandContext(ctx, m.PostgreSQL.BinDir+"/"+program, args...)
+	command.Env = append(os.Environ(), "LC_ALL=C")
+	return command
+}
+
+// isReplayStopped reports whether a signal or a debugger has stopped the startup process.
+func (m *member) isReplayStopped() bool {
+	children, _ := os.ReadFile(fmt.Sprintf("/proc/%[1]d/task/%[1]d/children", m.findPostmaster()))
+	for child := range strings.FieldsSeq(string(children)) {
+		pid, _ := strconv.Atoi(child)
+		if stat, _ := readProcess(pid); strings.EqualFold(stat.State, "T") {
+			if title, _ := os.ReadFile("/proc/" + child + "/cmdline"); strings.Contains(string(title), ": startup") {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// replayWatch tells a replay that works from one that stands still.
+type replayWatch struct{ first wal.LSN }
+
+// The last record of a lost leader may be incomplete, so a replay can be finished before the received position.
+const isReplayIdle = `SELECT pg_is_wal_replay_paused() OR EXISTS (SELECT FROM pg_stat_activity
+  WHERE backend_type = 'startup' AND wait_event IN ('RecoveryWalStream', 'RecoveryRetrieveRetryInterval',
+    'RecoveryApplyDelay', 'RestoreCommand'))`
+
+func (w *replayWatch) isMoving(ctx context.Context, m *member, own node) bool {
+	if w.first == 0 {
+		w.first = own.WAL.Replayed
+	}
+	if own.WAL.Replayed > w.first || own.WAL.Replayed >= own.WAL.Received {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	row, err := m.queryLocal(ctx, isReplayIdle)
+	return err == nil && row[0] == "t"
+}
+
+// A WAL receiver that is still connecting has no row in pg_stat_wal_receiver. Until the first one has started, the
+// received position is unknown, and the server may have WAL on disk that it does not report.
+const readReceiver = `SELECT current_setting('primary_conninfo'), pg_last_wal_receive_lsn(),
+  (SELECT pid FROM pg_stat_activity WHERE backend_type = 'walreceiver'),
+  (SELECT conninfo FROM pg_stat_wal_receiver)`
+
+// leaveFor reports whether this replica can receive WAL only from the server at an address. Patroni sets
+// primary_conninfo, but the WAL receiver changes only when replay next reads a file. So a replay that lags or hangs
+// would hold up the proof, if this did not end the receiver.
+func (m *member) leaveFor(ctx context.Context, address string) (bool, error) {
+	host, port, err := splitAddress(address)
+	if err != nil {
+		return false, err
+	}
+	isTarget := func(conninfo string) bool {
+		words := " " + conninfo + " "
+		return strings.Contains(words, " host="+host+" ") && strings.Contains(words, fmt.Sprintf(" port=%d ", port))
+	}
+	for range 2 {
+		row, err := m.queryLocal(ctx, readReceiver)
+		if err != nil || !isTarget(row[0]) || row[1] == "" {
+			return false, err
+		}
+		receiver, _ := strconv.Atoi(row[2])
+		if receiver == 0 || isTarget(row[3]) {
+			return true, nil
+		}
+		if err := syscall.Kill(receiver, syscall.SIGTERM); err != nil {
+			return false, err
+		}
+		if err := modules.Pause(ctx, 50*time.Millisecond); err != nil {
+			return false, err
+		}
+	}
+	return false, nil
+}

@@ -1,0 +1,41 @@
+package watch
+
+import (
+	"context"
+	"strings"
+
+	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/hostcmd/failover"
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// FindStopped reports a watch that is installed and does not run. One that systemd is restarting counts as running.
+func FindStopped(ctx context.Context, o *runner.Observer) []runner.Finding {
+	state, err := o.Unit(ctx, unit)
+	if err != nil || state.LoadState == "not-found" || state.Running() {
+		return nil
+	}
+	f := runner.Finding{Code: fault.WatchDown, Object: unit, Hosts: []string{o.Host.Name}}
+	return []runner.Finding{f.Cure(unit+" is "+state.ActiveState, advice.Run("site.yml")).
+		Explain("Without it, a failover waits until the leader key has expired.")}
+}
+
+// FindLostCommits reports the rewinds of this member whose WAL may hold acknowledged commits.
+func FindLostCommits(ctx context.Context, o *runner.Observer, data string) (findings []runner.Finding) {
+	root := data + failover.DiscardedSuffix
+	names, _ := o.ReadDir(ctx, root) // most members have none
+	for _, name := range names {
+		directory := root + "/" + name
+		why, err := o.ReadFile(ctx, directory+"/"+failover.LossFile, modules.MaxFile)
+		if err != nil {
+			continue
+		}
+		f := runner.Finding{Code: fault.CommitsLost, Object: directory, Hosts: []string{o.Host.Name}, Certain: true}
+		cure := advice.Say("recover what you need from there, and then ").Add(advice.RunOn(o.Host.Name, "rm -r "+directory))
+		findings = append(findings, f.Cure("acknowledged commits may be missing on the leader", cure).
+			Explain("%s See %s on %s.", strings.TrimSpace(string(why)), directory, o.Host.Name))
+	}
+	return findings
+}
