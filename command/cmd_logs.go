@@ -32,8 +32,8 @@ const logsHelp = `The command changes nothing and takes no locks. Logs may hold 
       --since TIME         from this time (one hour before --until or now;
                            with --follow, one minute)
       --until TIME         up to this time
-  -s, --service NAMES      only these, a,b: postgres, patroni, etcd, haproxy,
-                           pgbouncer, vip, pgbackrest, kernel, system
+  -s, --service NAMES      only these, a,b: postgres, patroni, watch, etcd,
+                           haproxy, pgbouncer, vip, pgbackrest, kernel, system
   -f, --follow             go on with new lines until ^C
   -v, --verbose            show routine lines too, such as connections
   -i, --inventory FILE     inventory file or directory, may be repeated

@@ -30,6 +30,7 @@ const (
 	PatroniHung     Cause = "patroni-hung"
 	Hung            Cause = "hung" // Patroni or the whole host
 	EtcdUnreachable Cause = "etcd-unreachable"
+	EarlyRelease    Cause = "early-release" // and the old leader has logged none of the other causes
 )
 
 // evidence is all that is known about the loss of one leader.
@@ -43,6 +44,10 @@ type evidence struct {
 	boots  []history.Boot
 	// election has the successor's signs.
 	election []history.Sign
+	// hadKey is set if the successor found its name in the leader key, and so held no election.
+	hadKey bool
+	// release is zero unless the old leader's key was released early.
+	release release
 	// isGone is set if the old leader is unreachable now, and nothing shows that it has been back.
 	isGone bool
 }
@@ -86,7 +91,12 @@ func judge(e evidence) verdict {
 	default:
 		e.explainExit(&v, first)
 	}
-	if v.cause == "" || !e.term.IsExamined && first.Kind == history.Silence {
+	switch isUnexplained := v.cause == "" || !e.term.IsExamined && first.Kind == history.Silence; {
+	case isUnexplained && e.isReleased():
+		v.lines, v.lost, v.precision = nil, e.term.Last.Time, AtMost
+		e.conclude(&v, EarlyRelease, "%s lost the leader key; its own logs show no failure before that",
+			e.find(history.LockLost))
+	case isUnexplained:
 		v.lines = nil
 		e.conclude(&v, NotKnown, "not known: the logs of %s do not show it", e.term.Last, first.Line,
 			e.find(history.LockReleased))
@@ -124,18 +134,31 @@ func isFound(line history.Line) bool { return !line.Time.IsZero() }
 // findFirstBlow returns the first sign that can end a term. What follows it is an effect: a Patroni that has hung also
 // fails to update its lock, and one that is stopped also stops PostgreSQL.
 func (e evidence) findFirstBlow() (first history.Sign) {
-	deadline := e.at.Add(tolerance)
+	var deadline time.Time
 	for _, s := range e.term.After {
 		at, counts := e.findTimeOfEffect(s)
-		if counts && !s.Time.Before(e.term.Last.Time) && s.Time.Before(e.at.Add(tolerance)) &&
+		if counts && !s.Time.Before(e.term.Last.Time) && s.Time.Before(e.findLatestTime(s.Kind)) &&
 			(first.Kind == "" || at.Before(deadline)) {
 			first, deadline = s, at
 		}
 	}
-	if boot, isBooted := e.findBoot(); isBooted && first.Kind != "" && boot.Time.Before(first.Time) {
-		return history.Sign{Kind: history.Silence, Line: e.term.Last, End: first.Time} // back within the ttl
+	end := first.Time
+	if first.Kind == "" && e.isReleased() {
+		end = e.at.Add(e.ttl)
+	}
+	if boot, isBooted := e.findBoot(); isBooted && boot.Time.Before(end) {
+		return history.Sign{Kind: history.Silence, Line: e.term.Last, End: end} // back within the ttl
 	}
 	return first
+}
+
+// findLatestTime returns until when a sign may show why the term ended. After an early release, the successor is often
+// promoted before the old leader's Patroni has noticed anything.
+func (e evidence) findLatestTime(kind history.SignKind) time.Time {
+	if e.isReleased() && (kind == history.LockLost || kind == history.PostgresDown) {
+		return e.at.Add(e.ttl)
+	}
+	return e.at.Add(tolerance)
 }
 
 func (e evidence) findTimeOfEffect(s history.Sign) (at time.Time, counts bool) {
@@ -147,7 +170,9 @@ func (e evidence) findTimeOfEffect(s history.Sign) (at time.Time, counts bool) {
 		return s.Time.Add(tolerance), true
 	case history.Silence: // a loop that waits for etcd logs at least once in half the ttl
 		at = s.Time.Add(e.ttl * 3 / 4)
-		return at, s.End.IsZero() || s.End.After(at)
+		hasEnded := isFound(e.findBetween(history.PatroniStopping, s.Time, at)) ||
+			isFound(e.findBetween(history.PatroniExited, s.Time, at))
+		return at, !hasEnded && (s.End.IsZero() || s.End.After(at))
 	}
 	return at, false
 }
@@ -237,14 +262,15 @@ func (e evidence) explainSilence(v *verdict, gap history.Sign) {
 	alive := e.findBetween(history.Alive, gap.Time.Add(e.ttl/2), cmp.Or(gap.End, gap.Time.Add(history.MaxFailover)))
 	reset, watchdog := e.findReset(gap), e.findWatchdog(gap, alive)
 	lockLost, seen := e.find(history.LockLost), e.findInElection(history.PeerSilent)
-	isConfirmed := isFound(lockLost) || len(seen) > 0
+	isMissed := len(seen) > 0 || e.isReleased() // by the other members
+	isConfirmed := isFound(lockLost) || isMissed
 	switch {
 	case isFound(reset) && watchdog != nil:
 		e.conclude(v, Watchdog, "the watchdog reset %s, since Patroni had stopped feeding it",
 			append(watchdog, gap.Line, reset)...)
 	case isFound(alive) && isConfirmed:
 		e.conclude(v, PatroniHung, "Patroni on %s hung, while other services ran", gap.Line, alive, lockLost)
-	case isFound(reset) && !isFound(alive) && (len(seen) > 0 || reset.Time.Before(e.at.Add(history.MaxFailover))):
+	case isFound(reset) && !isFound(alive) && (isMissed || reset.Time.Before(e.at.Add(history.MaxFailover))):
 		e.conclude(v, HostLost, "%s went down without a shutdown (power, reset, watchdog or kernel crash)", gap.Line, reset)
 	case !isFound(reset) && isConfirmed:
 		e.conclude(v, Hung, "Patroni or all of %s hung: nothing was logged there", gap.Line, lockLost)
@@ -275,6 +301,9 @@ func (e evidence) judgeFromOutside() verdict {
 		v.lost, v.precision, v.isSuccessorsTime = shutDown[0].Time, About, true
 	}
 	switch v.lines = append(shutDown, failed...); {
+	case e.isReleased() && e.isGone:
+		v.cause, v.why = HostLost, e.old+" was lost: it did not serve then, and does not respond now"
+	case e.isReleased():
 	case len(failed) == 0 && len(e.findInElection(history.Requested)) > 0:
 		v.isPlanned, v.cause, v.why, v.lines = true, "", "", nil
 	case e.isGone && len(shutDown) == 0 && len(e.findInElection(history.PeerSilent)) > 0:

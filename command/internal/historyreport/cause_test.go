@@ -188,6 +188,16 @@ func TestKinds(t *testing.T) {
 				promotion + rejoin},
 			"failover db1>db2 postgres-crashed exact 22",
 		},
+		"the key is passed on, and the promotion is cancelled": {
+			scene{log: before + "1" + crashed + "10" + hadKey("db1") +
+				"11 db1 patroni INFO: lost leader before promote\n" + promotion + rejoin},
+			"failover db1>db2 postgres-crashed exact 22",
+		},
+		"the key is passed on, and pre_promote exits first": {
+			scene{log: before + "1" + crashed + "10" + hadKey("db1") +
+				"11 db1 patroni INFO: pre_promote script `/usr/local/bin/x` exited with 1\n" + promotion + rejoin},
+			"failover db1>db2 postgres-crashed exact 22",
+		},
 		"no successor":             {scene{log: before + "2" + stopping}, "no-leader db1> patroni-stopped"},
 		"a successor may be there": {scene{log: before + "2" + stopping, down: "db2"}, ""},
 		"restore": {

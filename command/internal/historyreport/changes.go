@@ -119,8 +119,9 @@ func (c *cluster) collectEvidence(previous, next change, isLast bool) evidence {
 		old: name, successor: next.leader, at: at.Add(old.ahead), ttl: c.findPatroni().TTL, term: term, boots: old.boots,
 	}
 	if next.term != nil {
-		e.election = next.term.Before
+		e.election, e.hadKey = next.term.Before, next.term.HadKey()
 	}
+	e.release = c.findRelease(e, c.correct(previous.leader, previous.at), at)
 	switch {
 	case name == "":
 		e.unread = "no log that was read reaches back to that time"
@@ -185,17 +186,22 @@ func (c *cluster) addVerdict(entry *Entry, e evidence, runs []Entry) {
 		entry.Kind = KindSwitchover
 	case e.old == e.successor:
 		entry.Kind = KindRestart
-	case e.term == nil && len(e.findInElection(history.PeerSilent, history.PeerRefused)) == 0:
+	case e.term == nil && !e.isHandedOver() && len(e.findInElection(history.PeerSilent, history.PeerRefused)) == 0:
 		entry.Kind = KindChange
 	default:
 		entry.Kind = KindFailover
+	}
+	if e.isReleased() && !v.isPlanned {
+		entry.EarlyRelease, entry.Lines = e.release.Reason, append(entry.Lines, e.release.Quote)
+		slices.SortStableFunc(entry.Lines, func(a, b Quote) int { return a.Time.Compare(b.Time) })
 	}
 	if v.lost.IsZero() {
 		entry.During = describeRun(c.findRun(runs, e.successor, entry.Time))
 		return
 	}
 	entry.lost = v.lost
-	if entry.During = describeRun(c.findRun(runs, e.old, v.lost)); entry.During == nil && v.isPlanned {
+	if entry.During = describeRun(c.findRun(runs, e.old, v.lost)); entry.During == nil &&
+		(v.isPlanned || v.cause == EarlyRelease) {
 		entry.During = describeRun(c.findRun(runs, e.successor, entry.Time))
 	}
 	// How a clock differs now says too little about how it differed then.

@@ -60,6 +60,7 @@ type Entry struct {
 	WithoutLeader *Gap     `json:"without_leader,omitempty"`
 	Cause         Cause    `json:"cause,omitempty"`
 	Why           string   `json:"why,omitempty"`
+	EarlyRelease  string   `json:"early_release,omitempty"` // why the leader key was released before it expired
 	Lines         []Quote  `json:"lines,omitempty"`
 	During        *Starter `json:"during,omitempty"` // the run that was under way
 

@@ -72,6 +72,9 @@ func (e Entry) ListRemarks() (remarks []string) {
 	} else if e.Why != "" {
 		remarks = append(remarks, e.Why)
 	}
+	if e.EarlyRelease != "" {
+		remarks = append(remarks, "the leader key of "+e.From+" was released early: "+e.EarlyRelease)
+	}
 	if e.During != nil {
 		remarks = append(remarks, "during "+e.During.String())
 	}

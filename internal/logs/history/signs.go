@@ -66,7 +66,8 @@ var patroniRules = []rule{
 	{EtcdFailed, regexp.MustCompile(`^ERROR: (?:Request to server \S+ failed|Error communicating with DCS|` +
 		`Failed to get list of machines)`)},
 	{LockLost, regexp.MustCompile(`^(?:ERROR: failed to update leader lock|INFO: (?i:demot(?:ing|ed) self because ` +
-		`(?:DCS is not accessible|i do not have the lock))|INFO: [Ll]ost (?:leader )?lock )`)},
+		`(?:DCS is not accessible|i do not have the lock))|INFO: [Ll]ost (?:leader )?lock |` +
+		`INFO: Demoting self \(immediate-nolock\))`)},
 	{WatchdogFailed, regexp.MustCompile(`^INFO: Demoting self because watchdog could not be activated`)},
 	{WatchdogArmed, regexp.MustCompile(`^INFO: .* activated with \d+ second timeout`)},
 	{PostgresDown, regexp.MustCompile(`^WARNING: Postgresql is not running`)},

@@ -23,6 +23,8 @@ type Member struct {
 	Seen map[string]time.Time
 	// Crashes are those that did not end a term.
 	Crashes []Crash `json:",omitempty"`
+	// Releases include those after which this member was not promoted.
+	Releases []Release `json:",omitempty"`
 }
 
 // Term is a time during which a member held the leader lock.
@@ -228,7 +230,11 @@ func (r *termReader) addRareLine(e hostlog.Entry) {
 		}
 		return
 	}
-	if strings.HasPrefix(e.Text, "WARNING: Releasing the leader key voluntarily because the pre-promote") {
+	if release, isRelease := parseRelease(e); isRelease {
+		r.Releases = append(r.Releases[max(0, len(r.Releases)-maxTerms):], release)
+		return
+	}
+	if cancelLine.MatchString(e.Text) {
 		r.cancelPromotion()
 		return
 	}
@@ -239,7 +245,9 @@ func (r *termReader) addRareLine(e hostlog.Entry) {
 
 func (r *termReader) addStart(e hostlog.Entry, isPromoted, isAcquired bool) {
 	if r.isOpen { // Patroni repeats the line until a slow promotion has ended
-		if term := r.current(); term.Start != "" && term.First == term.Last && len(term.After) == 0 {
+		// The old leader's host may have had an etcd member too.
+		isTrouble := func(s Sign) bool { return s.Kind != EtcdFailed }
+		if term := r.current(); term.Start != "" && term.First == term.Last && !slices.ContainsFunc(term.After, isTrouble) {
 			return
 		}
 	}
@@ -253,9 +261,9 @@ func (r *termReader) addStart(e hostlog.Entry, isPromoted, isAcquired bool) {
 	}
 }
 
-// cancelPromotion takes back a term that Patroni has announced before its pre_promote command failed.
+// cancelPromotion takes back a term that Patroni has announced before pre_promote failed or the key was lost.
 func (r *termReader) cancelPromotion() {
-	if !r.isOpen || r.current().First != r.current().Last {
+	if !r.isOpen || r.current().Start != Promoted || r.current().First != r.current().Last {
 		return
 	}
 	r.followed, r.followedAt = r.current().Followed, r.current().FollowedAt

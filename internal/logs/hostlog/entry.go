@@ -16,6 +16,7 @@ type Service string
 const (
 	Postgres   Service = "postgres"
 	Patroni    Service = "patroni"
+	Watch      Service = "watch" // pgrun-watch.service, which releases the leader key early
 	Etcd       Service = "etcd"
 	HAProxy    Service = "haproxy"
 	PgBouncer  Service = "pgbouncer"
@@ -27,7 +28,7 @@ const (
 
 // Services returns all services.
 func Services() []Service {
-	return []Service{Postgres, Patroni, Etcd, HAProxy, PgBouncer, VIP, PgBackRest, Kernel, System}
+	return []Service{Postgres, Patroni, Watch, Etcd, HAProxy, PgBouncer, VIP, PgBackRest, Kernel, System}
 }
 
 // Level is the severity of an entry, in the same words for all services.

@@ -23,6 +23,7 @@ type unitPattern struct {
 func unitPatterns() []unitPattern {
 	return []unitPattern{
 		{"patroni.service", Patroni}, {"pgrun-watchdog.service", Patroni}, {"pgrun-fence*.service", Patroni},
+		{"pgrun-watch.service", Watch},
 		{"etcd.service", Etcd}, {"pgrun-etcd-*.service", Etcd},
 		{"haproxy.service", HAProxy},
 		{"pgbouncer.service", PgBouncer}, {"pgbouncer-process@*.service", PgBouncer},

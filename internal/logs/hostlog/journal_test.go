@@ -154,6 +154,22 @@ func TestEachServiceIsReadableWithoutItsRoutine(t *testing.T) {
 		"system info System is rebooting.")
 }
 
+func TestTheWatchAndTheProofAreShown(t *testing.T) {
+	h := newHost()
+	h.log("_SYSTEMD_UNIT=pgrun-watch.service _PID=41 PRIORITY=6", "db1 does not respond")
+	h.log("_SYSTEMD_UNIT=patroni.service _PID=40 PRIORITY=6",
+		"INFO: promoted self to leader because I had the session lock",
+		"pgrun: the leader key of db1 was released early: its disk hung", "pgrun: passing the leader key to db3: x")
+	expect(t, describe(Read(t.Context(), h, Query{}), withService),
+		"watch info db1 does not respond", "patroni info INFO: promoted self to leader because I had the session lock",
+		"patroni info pgrun: the leader key of db1 was released early: its disk hung",
+		"patroni info pgrun: passing the leader key to db3: x")
+	if filter := newJournals(h, Query{Services: []Service{Watch}})[0].filter; !slices.Equal(filter,
+		[]string{"--unit=pgrun-watch.service"}) {
+		t.Errorf("the filter is %q", filter)
+	}
+}
+
 func TestRoutineLinesAndFramesOnRequest(t *testing.T) {
 	q := Query{Services: []Service{Patroni}, Routine: true, Until: noon.Add(4 * time.Millisecond)}
 	expect(t, describe(Read(t.Context(), hostAfterFailover(), q), onlyText),

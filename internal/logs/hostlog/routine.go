@@ -99,6 +99,8 @@ func isRoutineInfo(e Entry, message string) bool {
 	case Patroni:
 		return hasAnyPrefix(message, "no action. ", "Lock owner: ", "PAUSE: no action. ", "server signaled",
 			"establishing a new patroni ") || pgIsReadyLine.MatchString(message)
+	case Watch:
+		return false
 	case Etcd:
 		return !etcdEvent.MatchString(message)
 	case HAProxy:

@@ -67,7 +67,7 @@ func continuationOf(e Entry, first, r record) (text string, continues bool) {
 		_, isPostgres := parsePostgresLine(r.message)
 		// A line after a routine one would be hidden with it.
 		return r.message, !e.Routine && !isPostgres && !patroniLine.MatchString(r.message) &&
-			!pgIsReadyLine.MatchString(r.message)
+			!pgIsReadyLine.MatchString(r.message) && !strings.HasPrefix(r.message, helperPrefix)
 	case Etcd:
 		return r.message, !strings.HasPrefix(first.message, "{") && !strings.HasPrefix(r.message, "{")
 	case PgBackRest:
@@ -75,6 +75,9 @@ func continuationOf(e Entry, first, r record) (text string, continues bool) {
 	}
 	return "", false
 }
+
+// helperPrefix begins the lines of a helper command that Patroni runs, such as pre_promote.
+const helperPrefix = "pgrun: "
 
 func isIndented(line string) bool { return line != "" && (line[0] == ' ' || line[0] == '\t') }
 
