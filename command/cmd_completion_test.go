@@ -119,7 +119,7 @@ func TestComplete(t *testing.T) {
 		"connect --tr":                        "--trust-files",
 		"init --topology s":                   "simple",
 		"status --output ":                    "html json text",
-		"drill --kill ":                       "balancer etcd leader replica",
+		"drill --kill ":                       "balancer etcd host leader replica",
 		"drill --yes ":                        "orders",
 		"user-data --arch ":                   "amd64 arm64",
 		"connect --role ":                     "app",

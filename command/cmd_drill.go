@@ -13,6 +13,8 @@ pgrun shows what it would kill, and asks for the name of the cluster.
       --kill WHAT          leader: its Patroni and PostgreSQL, for long enough
                            that a replica has to take over
                            replica: the same on a synchronous replica
+                           host: like leader, but its host goes silent first, as
+                           after a power failure; SSH sessions continue
                            balancer: HAProxy on the host with the shared address
                            etcd: the etcd leader
       --yes CLUSTER        do it without asking; the same as -e consent=CLUSTER
@@ -35,7 +37,7 @@ cluster is unhealthy and nothing was killed; the others are as for a playbook`
 func (p *program) drillCommand() *cli.Command {
 	return &cli.Command{
 		Name: "drill", Usage: "Simulates the crash of a service, and measures the impact on clients",
-		UsageText: "pgrun drill --kill leader|replica|balancer|etcd [flags]", Description: drillHelp,
+		UsageText: "pgrun drill --kill leader|host|replica|balancer|etcd [flags]", Description: drillHelp,
 		Flags: flagsOf("inventory extra-vars limit check user private-key verbose output log-file",
 			&cli.StringFlag{Name: "kill"}, &cli.StringFlag{Name: "yes"},
 		),
@@ -49,7 +51,7 @@ func (p *program) runDrill(c *cli.Context) error {
 	case c.NArg() > 0:
 		return usagef("drill takes no argument: name the service with --kill, and the cluster with --yes")
 	case c.String("kill") == "":
-		return usagef("what to kill? --kill takes leader, replica, balancer or etcd")
+		return usagef("what to kill? --kill takes leader, host, replica, balancer or etcd")
 	}
 	if err := checkOutput(c); err != nil {
 		return err

@@ -1,11 +1,12 @@
 # Kills a service, and measures the impact on clients.
 # A host of the cluster writes meanwhile, and all acknowledged writes must
-# survive. The killed service starts again by itself. pgrun drill does the same.
+# survive. The killed service starts again by itself. With kill=host, the leader's
+# host also goes silent, as after a power failure. pgrun drill does the same.
 #
 # Interrupts: what a crash would: for the leader, all writes until a replica has taken over
 # Deletes: if the leader is killed, the rows of unlogged tables, and the last commits unless they are synchronous
 # Example: pgrun drill.yml -e kill=leader --check
-# Example: pgrun drill.yml -e kill=leader
+# Example: pgrun drill.yml -e kill=host
 # Manual: docs/maintenance.md#test-a-failover
 # Purpose: Maintain
 

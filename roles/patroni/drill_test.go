@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/roletest"
 )
 
 // A host writes and counts while another is killed.
@@ -105,6 +107,7 @@ func TestDrillWriterIsNotKilled(t *testing.T) {
 		writes, mayFall bool
 	}{
 		{"leader", "db1", false, true}, {"leader", "db2", true, false},
+		{"host", "db1", false, true}, {"host", "db2", true, false},
 		{"replica", "db1", true, false}, {"replica", "db2", false, true},
 		{"balancer", "db1", true, false},
 		{"etcd", "db1", true, false}, {"etcd", "db2", false, false},
@@ -115,6 +118,61 @@ func TestDrillWriterIsNotKilled(t *testing.T) {
 		falls, err2 := in.Action(t, c.host, "patroni", "strike").Due(t.Context(), o)
 		if err != nil || err2 != nil || (writes != "") != c.writes || (falls != "") != c.mayFall {
 			t.Errorf("%+v: writes %q, %v; killed %q, %v", c, writes, err, falls, err2)
+		}
+	}
+}
+
+// The host goes silent only once a timer will remove the rules, and nothing is killed before it is silent.
+func TestDrillSilencesTheHostBeforeTheKill(t *testing.T) {
+	for failing, want := range map[string][]string{
+		"":            {"--unit=pgrun-drill-silence", "nft --file -", "--unit=pgrun-drill-patroni", "--signal=KILL"},
+		"systemd-run": {"--unit=pgrun-drill-silence"},
+		"nft":         {"--unit=pgrun-drill-silence", "nft --file -"},
+	} {
+		m, in := newMachine(t, "db1"), threeMembers(nil)
+		apply(t, in, "db1", m, false)
+		in.Given = map[string]string{"kill": "host", "consent": "orders"}
+		var commands []string
+		var rules string
+		for _, program := range []string{"systemd-run", "nft", "systemctl"} {
+			m.Answer(func(c modules.Command) (string, error) {
+				if commands, rules = append(commands, strings.Join(c.Argv, " ")), rules+string(c.Stdin); program == failing {
+					return "", fake.Exit(1, "not permitted")
+				}
+				return "", nil
+			}, program)
+		}
+		target, _ := in.Target(t, "db1", "patroni", m, false)
+		err := in.Action(t, "db1", "patroni", "strike").Do(t.Context(), target)
+		if (err != nil) != (failing != "") || !slices.EqualFunc(commands, want, strings.Contains) {
+			t.Errorf("with %q failing: %v after %q", failing, err, commands)
+		}
+		for _, rule := range []string{"ipv4 timeout ", "5432", "8008", "ip daddr 10.0.0.12 ", "ip saddr 10.0.0.21 "} {
+			if failing == "" && !strings.Contains(rules, rule) {
+				t.Errorf("%q is missing in\n%s", rule, rules)
+			}
+		}
+	}
+}
+
+func TestDrillRefusesAHostThatTheClusterNeeds(t *testing.T) {
+	for want, edit := range map[string]func(in *roletest.Cluster){
+		"etcd would lose its quorum without db1": func(in *roletest.Cluster) { in.Hosts[2].Groups = []string{"postgres"} },
+		"db1 is the leader and the only balancer": func(in *roletest.Cluster) {
+			in.Hosts[0].Groups, in.Hosts = append(in.Hosts[0].Groups, "balancers"), in.Hosts[:3]
+		},
+	} {
+		m, in := newMachine(t, "db1"), threeMembers(nil)
+		edit(&in)
+		in.Given = map[string]string{"kill": "host"}
+		target, _ := in.Target(t, "db1", "patroni", m, true)
+		for _, err := range []error{
+			in.Action(t, "db1", "patroni", "open-drill").Do(t.Context(), target),
+			in.Action(t, "db1", "patroni", "strike").Early(t.Context(), target.Observer),
+		} {
+			if !runner.IsRefused(err) || !strings.Contains(err.Error(), want) {
+				t.Errorf("got %v, want %s", err, want)
+			}
 		}
 	}
 }

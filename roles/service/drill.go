@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -16,6 +17,7 @@ import (
 // What a drill can kill.
 const (
 	Leader   = "leader"
+	Host     = "host" // the leader's, which also goes silent
 	Replica  = "replica"
 	Balancer = "balancer"
 	Etcd     = "etcd"
@@ -35,21 +37,21 @@ func Killed(o *runner.Observer) string { return o.Given[killVariable] }
 // without consent.
 func DrillVariables() []runner.Variable {
 	return []runner.Variable{
-		{Name: killVariable, Form: "leader|replica|balancer|etcd", What: "leader, replica, balancer or etcd",
-			Required: true, Valid: validKilled},
+		{Name: killVariable, Form: "leader|host|replica|balancer|etcd",
+			What: "leader, host (the leader's), replica, balancer or etcd", Required: true, Valid: validKilled},
 		runner.Consent(),
 	}
 }
 
 func validKilled(v *runner.View, what string) error {
-	all := []string{Leader, Replica, Balancer, Etcd}
+	all := []string{Leader, Host, Replica, Balancer, Etcd}
 	databases := v.Group("postgres")
 	switch {
 	case !slices.Contains(all, what):
 		return fmt.Errorf("%q is not something that a drill can kill%s", what, config.DidYouMean(what, all))
 	case what == Balancer && len(v.Group("balancers")) == 0:
 		return fmt.Errorf("the cluster %s has no balancer", v.Cluster)
-	case len(databases) < 2 && (what == Leader || what == Replica):
+	case len(databases) < 2 && (what == Leader || what == Host || what == Replica):
 		return fmt.Errorf("the cluster %s has one database host: no other could take over", v.Cluster)
 	case what == Balancer && !slices.ContainsFunc(databases, func(p runner.Peer) bool { return !p.In("balancers") }):
 		return fmt.Errorf("every database host of %s is a balancer too, "+
@@ -70,7 +72,7 @@ func Crash(title, unit string, away time.Duration) modules.Module {
 		Label:   modules.Verb("kill").Of(title).Because(summary),
 		Summary: summary, Deadline: time.Minute,
 		Apply: func(ctx context.Context, h modules.Host) error {
-			if err := startLater(ctx, h, unit, max(away, Absence)); err != nil {
+			if err := startLater(ctx, h, unit, cmp.Or(away, Absence)); err != nil {
 				return err
 			}
 			kill := modules.Command{Argv: []string{"systemctl", "kill", "--signal=KILL", unit}}
@@ -82,11 +84,32 @@ func Crash(title, unit string, away time.Duration) modules.Module {
 	})
 }
 
+// Suspend stops a unit in order. A timer on the host starts it again, even if pgrun has died.
+func Suspend(title, unit string, away time.Duration) modules.Module {
+	summary := fmt.Sprintf("the host starts it again after %s", away)
+	return modules.Always("stop "+title, modules.Change{
+		Label:   modules.Verb("stop").Of(title).Because(summary),
+		Summary: summary, Deadline: time.Minute,
+		Apply: func(ctx context.Context, h modules.Host) error {
+			if err := startLater(ctx, h, unit, away); err != nil {
+				return err
+			}
+			return h.Job(ctx, unit, "stop")
+		},
+	})
+}
+
 // timerOf is the name of the timer that starts a unit after a drill.
 func timerOf(unit string) string { return "pgrun-drill-" + strings.TrimSuffix(unit, ".service") }
 
 func startLater(ctx context.Context, h modules.Host, unit string, after time.Duration) error {
-	name := timerOf(unit)
+	return UndoLater(ctx, h, unit, after, "systemctl", "start", "--no-block", unit)
+}
+
+// UndoLater starts a timer that runs the command that ends a drill's fault. subject is a unit, or a name for the fault.
+// A reboot removes the timer.
+func UndoLater(ctx context.Context, h modules.Host, subject string, after time.Duration, argv ...string) error {
+	name := timerOf(subject)
 	if earlier, err := h.Unit(ctx, name+".timer"); err != nil {
 		return err
 	} else if earlier.Running() {
@@ -94,13 +117,12 @@ func startLater(ctx context.Context, h modules.Host, unit string, after time.Dur
 			return err
 		}
 	}
-	_, err := h.Exec(ctx, modules.Command{Argv: []string{
-		"systemd-run", "--quiet", "--collect", "--unit=" + name, "--description=" + unit + " starts again after a drill",
+	_, err := h.Exec(ctx, modules.Command{Argv: append([]string{
+		"systemd-run", "--quiet", "--collect", "--unit=" + name, "--description=End of a drill: " + subject,
 		"--on-active=" + strconv.Itoa(int(after.Seconds())), "--timer-property=AccuracySec=100ms",
-		"systemctl", "start", "--no-block", unit,
-	}})
+	}, argv...)})
 	if err != nil {
-		return fmt.Errorf("nothing was killed: cannot start the timer that restarts the service if this run dies: %w", err)
+		return fmt.Errorf("nothing was killed: cannot start the timer that ends the drill if this run dies: %w", err)
 	}
 	return nil
 }

@@ -20,21 +20,17 @@ func drillStep(what string, bound time.Duration) func(*testing.T, *harness.Clust
 		r := harness.Run(t, "drill", "-i", c.Inventory(), "--kill", what, "--yes", c.Name, "--output", "json")
 		w.AwaitWrites(t, 10*time.Second)
 		figures := collectFigures(r)
-		outage, promised := figures["outage_ms"], figures["promised_ms"]
-		wantCode := 0
-		if outage > promised { // happens on an overloaded machine; the client's write budget covers that case
-			wantCode = 2
-		}
-		r.Want(t, wantCode)
+		r.Want(t, findDrillExitCode(figures))
 		if figures["acknowledged"] < 10 || figures["lost"] != 0 {
 			t.Errorf("figures: %v", figures)
 		}
-		reported := time.Duration(outage) * time.Millisecond
+		reported := time.Duration(figures["outage_ms"]) * time.Millisecond
 		harness.CheckGap(t, "a client's gap beyond what the drill reports", w.Ledger.Longest().Length()-reported,
 			2*time.Second)
 		t.Logf("measured: drill --kill %s: %v, all of it %.1f s", what, figures, r.Took.Seconds())
 		w.Finish(t, "drill --kill "+what, bound)
-		if after := c.AwaitMembers(t, time.Second); what == "leader" && after[0].Timeline == before[0].Timeline {
+		if after := c.AwaitMembers(t, time.Second); (what == "leader" || what == "host") &&
+			after[0].Timeline == before[0].Timeline {
 			t.Errorf("no failover happened: %+v", after)
 		}
 		if left := harness.SQL(t, c.Leader(t),
@@ -42,6 +38,15 @@ func drillStep(what string, bound time.Duration) func(*testing.T, *harness.Clust
 			t.Error("the table of the drill is still there")
 		}
 	}
+}
+
+// findDrillExitCode allows for a drill that misses its target on an overloaded machine. The client's write budget
+// covers that case.
+func findDrillExitCode(figures map[string]int64) int {
+	if figures["outage_ms"] > figures["promised_ms"] {
+		return 2
+	}
+	return 0
 }
 
 // collectFigures merges the figures of all report events.

@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/handover"
 	"github.com/pgrun/pgrun/roles/internal/member/outage"
+	"github.com/pgrun/pgrun/roles/internal/tools"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/probe"
@@ -45,19 +46,29 @@ func (d Drill) Actions() []runner.Action {
 		{Name: "drill", Takes: takes, OneByOne: true, Once: true, Due: drillDue, Gate: d.Healthy,
 			Settle: member.Settle, Do: d.runDrill},
 		{Name: "close-drill", Takes: takes, Do: d.closeDrill},
-		{Name: runner.ActionStrike, Takes: takes, Due: strikeDue, Rank: strikeRank, Early: d.Unused, Do: d.killMember},
+		{Name: runner.ActionStrike, Takes: takes, Due: strikeDue, Rank: strikeRank, Early: d.checkVictim, Do: d.strike},
 	}
 }
 
-// memberDowntime returns how long a member is kept down: long enough for a replica to take over.
-func (d Drill) memberDowntime() time.Duration {
+// killsLeader reports whether a drill causes a failover.
+func killsLeader(what string) bool { return what == service.Leader || what == service.Host }
+
+func killsMember(what string) bool { return killsLeader(what) || what == service.Replica }
+
+// memberDowntime returns how long a member is kept down: until its keys in etcd have expired.
+func (d Drill) memberDowntime(string) time.Duration {
 	return time.Duration(d.Timing.TTL)*time.Second + d.Timing.Loops(2)
 }
 
 // openDrill creates the table to which a drill writes.
 func (d Drill) openDrill(ctx context.Context, t *runner.Target) error {
 	what := service.Killed(t.Observer)
-	if what == service.Leader || what == service.Replica {
+	if what == service.Host {
+		if err := checkHostLoss(t.View); err != nil {
+			return err
+		}
+	}
+	if killsMember(what) {
 		if err := d.RequireReconnection(ctx, t.Observer); err != nil {
 			return err
 		}
@@ -66,8 +77,13 @@ func (d Drill) openDrill(ctx context.Context, t *runner.Target) error {
 			return err
 		}
 	}
-	if what == service.Leader {
+	if killsLeader(what) {
 		if err := checkFailover(ctx, t); err != nil {
+			return err
+		}
+	}
+	if what == service.Host {
+		if err := t.Ensure(ctx, tools.Nftables()); err != nil {
 			return err
 		}
 	}
@@ -119,9 +135,9 @@ func awaitCandidates(ctx context.Context, t *runner.Target, names []string) erro
 func drillDue(ctx context.Context, o *runner.Observer) (string, error) {
 	killed, err := false, error(nil)
 	switch what := service.Killed(o); what {
-	case service.Leader, service.Replica:
+	case service.Leader, service.Host, service.Replica:
 		killed, err = member.HoldsLock(ctx, o)
-		killed = killed == (what == service.Leader)
+		killed = killed == killsLeader(what)
 	case service.Balancer:
 		killed = o.Host.In("balancers")
 	case service.Etcd:
@@ -206,8 +222,8 @@ func (d Drill) killAndWait(ctx context.Context, h modules.Host, t *runner.Target
 
 // downtimeOf returns how long a component is down in a drill, plus a small margin.
 func (d Drill) downtimeOf(what string) time.Duration {
-	if what == service.Leader || what == service.Replica {
-		return d.memberDowntime() + 2*time.Second
+	if killsMember(what) {
+		return d.memberDowntime(what) + 2*time.Second
 	}
 	return service.Absence + 2*time.Second
 }
@@ -216,6 +232,8 @@ func describeTarget(what string, v *runner.View) string {
 	switch what {
 	case service.Leader:
 		return "the leader of " + v.Cluster
+	case service.Host:
+		return "the host of the leader of " + v.Cluster
 	case service.Replica:
 		return "a replica of " + v.Cluster
 	case service.Balancer:
@@ -235,14 +253,17 @@ func leaderOnly(ctx context.Context, o *runner.Observer) (string, error) {
 
 func strikeDue(ctx context.Context, o *runner.Observer) (string, error) {
 	what := service.Killed(o)
-	if what != service.Leader && what != service.Replica {
+	if !killsMember(what) {
 		return "", nil
 	}
 	is, err := member.HoldsLock(ctx, o)
-	if err != nil || is != (what == service.Leader) {
+	if err != nil || is != killsLeader(what) {
 		return "", err
 	}
-	return "it is a " + what, nil
+	if is {
+		return "it is the leader", nil
+	}
+	return "it is a replica", nil
 }
 
 // strikeRank orders the members that a drill may kill, with synchronous replicas first.
@@ -257,6 +278,23 @@ func strikeRank(ctx context.Context, o *runner.Observer) (int, error) {
 	return 1, nil
 }
 
+// checkVictim refuses to kill this member if that would cost more than the outage.
+func (d Drill) checkVictim(ctx context.Context, o *runner.Observer) error {
+	if service.Killed(o) == service.Host { // the leader may have changed since openDrill
+		if err := checkHostLoss(o.View); err != nil {
+			return err
+		}
+	}
+	return d.Unused(ctx, o)
+}
+
+func (d Drill) strike(ctx context.Context, t *runner.Target) error {
+	if service.Killed(t.Observer) == service.Host {
+		return d.killHost(ctx, t)
+	}
+	return d.killMember(ctx, t)
+}
+
 // killMember kills Patroni and PostgreSQL together. It then disarms the watchdog, which would otherwise reset the host
 // and take down the host's other services.
 func (d Drill) killMember(ctx context.Context, t *runner.Target) error {
@@ -264,7 +302,7 @@ func (d Drill) killMember(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	crash := service.Crash("Patroni and PostgreSQL", conf.Unit, d.memberDowntime())
+	crash := service.Crash("Patroni and PostgreSQL", conf.Unit, d.memberDowntime(service.Killed(t.Observer)))
 	if err := t.Ensure(ctx, crash); err != nil || !armed || t.Check {
 		return err
 	}
@@ -314,7 +352,7 @@ func (d Drill) brokenPromises(what string, gap time.Duration, lost int, v *runne
 		list = append(list, d.describeOutage(what, gap))
 	}
 	// Without synchronous replication, losing the last commits of a killed leader is not a violation.
-	if lost > 0 && (what != service.Leader || d.Gate(v).Synchronous) {
+	if lost > 0 && (!killsLeader(what) || d.Gate(v).Synchronous) {
 		list = append(list, fmt.Sprintf("%d acknowledged rows are lost", lost))
 	}
 	return strings.Join(list, "; ")
