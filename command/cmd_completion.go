@@ -249,7 +249,7 @@ func fixedValues(name string) []string {
 	case "topology":
 		return append(scaffold.Topologies(), scaffold.AWSTopology)
 	case "kill":
-		return []string{service.Leader, service.Replica, service.Balancer, service.Etcd}
+		return []string{service.Leader, service.Host, service.Replica, service.Balancer, service.Etcd}
 	}
 	return nil
 }
