@@ -152,15 +152,6 @@ func (e evidence) findFirstBlow() (first history.Sign) {
 	return first
 }
 
-// findLatestTime returns until when a sign may show why the term ended. After an early release, the successor is often
-// promoted before the old leader's Patroni has noticed anything.
-func (e evidence) findLatestTime(kind history.SignKind) time.Time {
-	if e.isReleased() && (kind == history.LockLost || kind == history.PostgresDown) {
-		return e.at.Add(e.ttl)
-	}
-	return e.at.Add(tolerance)
-}
-
 func (e evidence) findTimeOfEffect(s history.Sign) (at time.Time, counts bool) {
 	switch s.Kind {
 	case history.Switchover, history.PatroniStopping, history.PatroniExited, history.LockLost, history.WatchdogFailed,

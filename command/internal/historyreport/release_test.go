@@ -44,6 +44,10 @@ func TestEarlyRelease(t *testing.T) {
 				"9 db1 patroni INFO: demoting self because I do not have the lock and I was a leader\n" + rejoin,
 			want: "failover db1>db2 early-release at-most 4",
 		},
+		"stopped by its own watch": {
+			log:  "4.5" + stopped + "7" + notRunning + "10 db1 follows 600\n",
+			want: "failover db1>db2 early-release at-most 4",
+		},
 		"stopped by hand afterwards": {log: "9" + stopping + rejoin, want: "failover db1>db2 early-release at-most 4"},
 		"the new leader repeats its line after an etcd error": {
 			log:  "1" + crashed + "4.2 db2 patroni ERROR: Error communicating with DCS\n4.5" + hadKey("db2") + rejoin,
