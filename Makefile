@@ -28,7 +28,7 @@ RESULTS ?= bin/test
 export CGO_ENABLED := 0
 export GOFLAGS     := $(shell $(GO) env GOFLAGS) -trimpath
 
-.PHONY: build release demo demo-down unit cover race test test-all bench lint linter vuln generate
+.PHONY: build release demo demo-down unit cover race test test-all bench lint linter vet vuln generate
 .PHONY: demo-aws demo-aws-down docker image images cc checks picture groups
 
 build: bin/pgrun
@@ -149,14 +149,17 @@ else
 	@PGRUN_BENCH=1 $(MAKE) --no-print-directory test-all LABS=1 TIMEOUT=3h AGAIN=1 RESULTS=bin/bench
 endif
 
-# The linter has the analyzers of go vet, and sets both build tags at once. The benchmarks must compile with theirs alone.
-lint: linter
-	@wrong=$$(gofmt -l .) && [ -z "$$wrong" ] || { echo "run gofmt -w on: $$wrong" >&2; exit 1; }
-	$(GO) test -c -vet=off -tags bench -ldflags "-s -w" -o /dev/null ./integration/tests/bench
+lint: vet linter
 	$(LINTER) run
 	@git cat-file -e 92be421 || { echo "new lines are found by the history: git fetch --unshallow" >&2; exit 1; }
 	@# Past git's limit of files, a renamed file would count as new.
 	GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0=diff.renameLimit GIT_CONFIG_VALUE_0=0 $(LINTER) run --config .golangci-new.yml
+
+# TestEveryBuildTagIsVetted holds these tags against the files.
+vet:
+	@wrong=$$(gofmt -l .) && [ -z "$$wrong" ] || { echo "run gofmt -w on: $$wrong" >&2; exit 1; }
+	$(GO) vet -tags integration ./...
+	$(GO) vet -tags bench ./integration/...
 
 linter: $(LINTER)
 	@have=$$($(LINTER) version --short) && [ "$$have" = $(LINTER_VERSION) ] || \

@@ -103,7 +103,7 @@ func TestEveryGroupIsDescribed(t *testing.T) {
 	}
 }
 
-// make lint uses the tags integration and bench. A test with any other tag would never be compiled.
+// make vet uses the tags integration and bench. A test with any other tag would never be compiled.
 func TestEveryBuildTagIsVetted(t *testing.T) {
 	for _, path := range listTestFiles(t, "..") {
 		expr := buildConstraint(t, readFile(t, path))
