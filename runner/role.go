@@ -154,6 +154,8 @@ type Variable struct {
 	// Departs marks a variable that names a host to remove from the cluster. The run does not fail if that host is
 	// unreachable.
 	Departs bool
+	// Avoids marks a variable that names a host which the run does not contact, as if --limit excluded it.
+	Avoids bool
 	// Survives marks a variable that names the cluster or site to fail over to. The run does not fail if hosts outside
 	// that cluster or site are unreachable.
 	Survives bool

@@ -22,6 +22,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/endpoints"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/procedure/drill"
+	"github.com/pgrun/pgrun/roles/internal/procedure/failover"
 	"github.com/pgrun/pgrun/roles/internal/procedure/imports"
 	"github.com/pgrun/pgrun/roles/internal/procedure/imports/importstate"
 	"github.com/pgrun/pgrun/roles/internal/procedure/maintenance"
@@ -179,6 +180,7 @@ type Role struct {
 	undecided       bool         // a member was unreachable when synchronous_mode: auto was resolved
 	before          []string     // lower-case names of this member's local settings at the start of the run
 	drilled         drill.Result // this host's measurements from a drill
+	beforeFailover  rest.Cluster
 	upgrade         majorupgrade.Run
 	change          region.Run
 	imported        imports.Run
@@ -278,6 +280,7 @@ func (r *Role) resolveTiming() member.Timing {
 // Switchover and drill do not record their progress, because each of their steps leaves the cluster healthy.
 func (*Role) Procedures() []runner.Procedure {
 	return append(regionstate.Procedures(), []runner.Procedure{upgradestate.Procedure(), recoverquorum.Procedure(),
+		failover.Procedure(),
 		importstate.Procedure(), importstate.Switchover(), {
 			Name: "switchover", Playbook: "switchover.yml", Scope: runner.OneCluster,
 			Steps: []runner.Step{{Role: Name, Action: "switchover"}},
@@ -328,15 +331,16 @@ func (r *Role) Actions() []runner.Action {
 		{Name: "slots", Do: inOrder(memberslot.Renew, r.announceReinit)},
 		{Name: "reload", Do: r.runReload}, endpoints.ImportAction("postgres", nil),
 		// The actions of clone.yml are not pgbackrest's, since a clone may have no backups.
-	}, work.Actions(), restore.CloneActions(), shutdown.Actions(work.Member), []runner.Action{
-		{
-			Name: "reinit", OneByOne: true, Once: true, Due: reinitDue, Before: r.checkReinit, Do: r.runReinit,
-			Takes: []runner.Variable{{
-				Name: "host", Form: "HOST", What: "the replica whose data is replaced from a backup or the leader",
-				Required: true, Valid: maintenance.ValidMember,
-			}, runner.OptionalConsent()},
-		},
-	}, requirePrimary(drills.Actions()), removals.Actions(), requirePrimary(upgrade.Actions()), r.asRegion().Actions(),
+	}, work.Actions(), restore.CloneActions(), shutdown.Actions(work.Member),
+		failover.Failover{Member: work.Member, Cluster: &r.beforeFailover}.Actions(), []runner.Action{
+			{
+				Name: "reinit", OneByOne: true, Once: true, Due: reinitDue, Before: r.checkReinit, Do: r.runReinit,
+				Takes: []runner.Variable{{
+					Name: "host", Form: "HOST", What: "the replica whose data is replaced from a backup or the leader",
+					Required: true, Valid: maintenance.ValidMember,
+				}, runner.OptionalConsent()},
+			},
+		}, requirePrimary(drills.Actions()), removals.Actions(), requirePrimary(upgrade.Actions()), r.asRegion().Actions(),
 		imports.Import{Work: work, OwnObjects: r.createOwnObjects, Run: &r.imported}.Actions())
 }
 

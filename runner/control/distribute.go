@@ -145,7 +145,7 @@ func (p *Plan) allowedHosts() []string {
 		return nil
 	}
 	if !o.Local {
-		return hostNames(hosts)
+		return slices.DeleteFunc(hostNames(hosts), func(name string) bool { return name == p.avoidedHost })
 	}
 	self, err := identifyLocalHost(o.Inventory, o.As)
 	if err != nil {

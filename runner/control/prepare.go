@@ -38,6 +38,7 @@ type Plan struct {
 	owner          string            // the same for all hosts, whose entries in journald it joins
 	pendingConsent string            // the consent variable that the operator must still give; "": none
 	removedHost    string            // the host that this run removes from the cluster; "": none
+	avoidedHost    string            // a host that the run does not contact
 	survivor       string            // the cluster or site that this run fails over to; "": none
 	source         string            // the cluster that this run only reads; "": none
 	ungroupedHosts []string          // hosts that built-in plays skip because no role uses their groups

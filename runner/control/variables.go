@@ -39,6 +39,9 @@ func (p *Plan) collectVariable(v runner.Variable) {
 	if v.Survives {
 		p.survivor = value
 	}
+	if v.Avoids {
+		p.avoidedHost = value
+	}
 	if v.Source {
 		p.source = value
 	}

@@ -37,6 +37,7 @@ func Of(playbook string) (keys Keys, isListed bool) {
 		"backup-verify.yml":   {},
 		"destroy.yml":         {},
 		"drill.yml":           {restAPI, superuser, statistics},
+		"failover.yml":        {},
 		"pause.yml":           {restAPI},
 		"reboot.yml":          {restAPI, superuser, statistics},
 		"reconnect.yml":       {},

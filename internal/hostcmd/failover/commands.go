@@ -84,12 +84,10 @@ const (
 	RequestForced = "forced"
 )
 
-// Request returns the command `request-failover MODE FROM TO`. It takes the leader key from FROM, gives it to TO or, if
-// that is empty, to the best replica, and prints the key's new holder. See also [ExitUnproved].
+// Request returns the command `request-failover MODE FROM TO`. It takes the leader key from FROM, and gives it to TO or,
+// if that is empty, to the best replica. See also [ExitUnproved].
 func Request() helper.Command {
 	return newCommand("request-failover", 3, func(ctx context.Context, m *member, args []string) (int, error) {
-		successor, code, err := m.requestFailover(ctx, args[1], args[2], args[0] == RequestForced)
-		fmt.Fprintln(m.out, successor)
-		return code, err
+		return m.requestFailover(ctx, args[1], args[2], args[0] == RequestForced)
 	})
 }

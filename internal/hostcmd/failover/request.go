@@ -1,10 +1,10 @@
 package failover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/failover/rules"
 )
@@ -12,35 +12,33 @@ import (
 // ExitUnproved is the exit code of request-failover if no replica is known to have every acknowledged commit.
 const ExitUnproved = 3
 
-// requestFailover takes the leader key from the member named from, and returns who gets it. to may be "".
-func (m *member) requestFailover(ctx context.Context, from, to string, isForced bool) (successor string, code int,
-	err error,
-) {
+// requestFailover takes the leader key from the member named from, unless that has lost it. to may be "".
+func (m *member) requestFailover(ctx context.Context, from, to string, isForced bool) (code int, err error) {
 	for range 5 { // the leader may change /sync meanwhile
 		c, err := m.readCluster(ctx)
 		if err != nil {
-			return "", 1, err
+			return 1, err
 		}
 		if c.holder != from {
-			return c.holder, 0, nil
+			return 0, nil
 		}
 		replicas := m.listReplicas(ctx, c, func(string) bool { return true })
 		successor, isProvable := chooseRequested(c.State, replicas, to)
 		switch {
 		case successor == "":
-			return "", 1, errors.New("no such replica runs and may be promoted")
+			return 1, fmt.Errorf("%s does not run, lags too much, or is excluded by a tag", cmp.Or(to, "each replica"))
 		case !isProvable && !isForced:
-			return "", ExitUnproved, fmt.Errorf("%s may lack acknowledged commits", successor)
+			return ExitUnproved, fmt.Errorf("%s may lack acknowledged commits", successor)
 		}
 		isWritten, err := m.handOver(ctx, c, successor, release{Reason: ReasonRequested, IsForced: !isProvable})
 		if err != nil {
-			return "", 1, err
+			return 1, err
 		}
 		if isWritten {
-			return successor, 0, nil
+			return 0, nil
 		}
 	}
-	return "", 1, errors.New("the cluster's keys in etcd keep changing")
+	return 1, errors.New("the cluster's keys in etcd keep changing")
 }
 
 // chooseRequested returns the replica to promote, and whether a proof can succeed.
@@ -51,5 +49,5 @@ func chooseRequested(s rules.State, replicas []rules.Replica, to string) (succes
 	if successor := s.ChooseSuccessor(replicas); successor != "" {
 		return successor, true
 	}
-	return rules.ChooseBest(slices.Clone(replicas)), false
+	return rules.ChooseBest(replicas), false
 }

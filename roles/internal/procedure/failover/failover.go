@@ -1,0 +1,187 @@
+// Package failover is the procedure of failover.yml. One replica takes the leader key in etcd, as the watch would, and
+// the proof in Patroni's pre_promote does the rest. So the procedure needs nothing from the leader, and stores no state.
+package failover
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/guard/override"
+	hostcmd "github.com/pgrun/pgrun/internal/hostcmd/failover"
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
+	"github.com/pgrun/pgrun/roles/internal/procedure/maintenance"
+	"github.com/pgrun/pgrun/roles/internal/program"
+	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/runner"
+)
+
+const (
+	checkAction   = "failover-check"
+	promoteAction = "failover"
+)
+
+// Procedure returns the procedure of failover.yml.
+func Procedure() runner.Procedure {
+	return runner.Procedure{
+		Name: "failover", Playbook: "failover.yml", Scope: runner.OneCluster | runner.OnSurvivors,
+		Steps: []runner.Step{{Role: "patroni", Action: checkAction}, {Role: "patroni", Action: promoteAction}},
+	}
+}
+
+// Failover holds what the procedure needs from the section patroni.
+type Failover struct {
+	member.Member
+	// Cluster is what this host saw before any host acted. A later look could take the new leader for the old one.
+	Cluster *rest.Cluster
+}
+
+// Actions returns the steps of the procedure.
+func (f Failover) Actions() []runner.Action {
+	takes := []runner.Variable{
+		{Name: "from", Form: "HOST", What: "the leader to replace, which is then not contacted", Avoids: true,
+			Valid: maintenance.ValidMember},
+		{Name: "to", Form: "HOST", What: "the replica that takes over; by default the one with the most WAL",
+			Valid: maintenance.ValidMember},
+		{Name: "force", Form: "true", What: "true, to promote a replica that may lack acknowledged commits",
+			Valid: maintenance.ValidTrue},
+		runner.Consent(),
+	}
+	return []runner.Action{
+		{Name: checkAction, Takes: takes, Do: f.findLeader},
+		{Name: promoteAction, Takes: takes, Do: f.promote},
+	}
+}
+
+// findLeader does not fail: this host may be the useless leader.
+func (f Failover) findLeader(ctx context.Context, t *runner.Target) error {
+	*f.Cluster, _ = rest.Of(t.Host).Cluster(ctx, t)
+	return nil
+}
+
+// listReplicas returns the members in the run, except for the leader.
+func listReplicas(o *runner.Observer, leader string) []runner.Peer {
+	members := slices.Clone(o.Group("postgres"))
+	absent := append(o.Unreached(members), leader)
+	return slices.DeleteFunc(members, func(p runner.Peer) bool { return p.Parked || slices.Contains(absent, p.Name) })
+}
+
+// isActor reports whether this host is the first replica of the run whose Patroni responds.
+func (f Failover) isActor(ctx context.Context, t *runner.Target, leader string) bool {
+	replicas := listReplicas(t.Observer, leader)
+	for _, p := range replicas {
+		if _, err := rest.Of(p).Cluster(ctx, t); err == nil {
+			return p.Name == t.Host.Name
+		}
+	}
+	return len(replicas) == 0 || replicas[0].Name == t.Host.Name // to say why nothing can be done
+}
+
+func (f Failover) promote(ctx context.Context, t *runner.Target) error {
+	leader := f.Cluster.Leader()
+	from, to := cmp.Or(t.Given["from"], leader), t.Given["to"]
+	switch {
+	case !f.isActor(ctx, t, from):
+		return nil
+	case leader != "" && (leader != from || leader == to):
+		t.Skip(ctx, "failover", leader+" is the leader already")
+		return nil
+	}
+	if err := f.refuseUnfit(ctx, t, leader); err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(f.Cluster.Members, rest.Member.Synchronous) {
+		if err := settleLoss(t, leader); err != nil {
+			return err
+		}
+	}
+	t.Plan(f.Timing.PromisedFailover(), "%s takes over from %s, whose sessions end", cmp.Or(to, "a replica"), leader)
+	if err := t.Ensure(ctx, takeKey(t, leader, to)); err != nil || t.Check {
+		return err
+	}
+	return f.awaitPromotion(ctx, t, leader, to)
+}
+
+func (f Failover) refuseUnfit(ctx context.Context, t *runner.Target, leader string) error {
+	config, err := t.ReadFile(ctx, conf.Path, 0)
+	switch {
+	case len(f.Cluster.Members) == 0 || leader == t.Host.Name:
+		return runner.Refusing("the run reaches no replica whose Patroni responds").Next("run `pgrun status`")
+	case err != nil:
+		return err
+	case leader == "":
+		return runner.Refusing("no member holds the leader key").
+			Because("Patroni elects a leader by itself if a replica has every acknowledged commit").
+			Next("run `pgrun status`")
+	case f.Cluster.Pause:
+		return runner.Refusing("Patroni is paused, so it would neither promote a replica nor demote %s", leader).
+			Next("run `pgrun resume.yml`")
+	case f.Cluster.Standby():
+		return runner.Refusing("%s is a standby cluster, which has no primary", t.Cluster).
+			Next("to make it accept writes, run `pgrun region-failover.yml -e to=%s`", t.Cluster)
+	case !strings.Contains(string(config), hostcmd.Prove().Name):
+		return runner.Refusing("%s was configured by a release of pgrun that cannot prove a promotion", t.Host.Name).
+			Next("run `pgrun site.yml --limit '!%s'`", leader)
+	}
+	return nil
+}
+
+// settleLoss refuses a failover without a proof, or warns of it if the operator accepts that.
+func settleLoss(t *runner.Target, leader string) error {
+	var risks override.Risks
+	risks.Add(t.Observer, override.Force(), runner.Refusing("no replica is known to have every commit of %s", leader).
+		Because("too few synchronous replicas are running, so the last commits may be lost").
+		Next("if %s can still hand over, run `pgrun switchover.yml`", leader))
+	return risks.Settle(t)
+}
+
+// takeKey returns the step that gives the leader key to a replica. to may be "".
+func takeKey(t *runner.Target, leader, to string) modules.Module {
+	mode := hostcmd.RequestProved
+	if override.Force().IsGiven(t.Observer) {
+		mode = hostcmd.RequestForced
+	}
+	object := "from " + leader + " to " + cmp.Or(to, "a replica")
+	return modules.Always("failover", modules.Change{
+		Label: modules.Verb("move").Of("the leader key " + object), Summary: object, Deadline: time.Minute,
+		Apply: func(ctx context.Context, h modules.Host) error {
+			_, err := h.Exec(ctx, modules.Command{Argv: program.ArgvNow(ctx, h, hostcmd.Request(), mode, leader, to)})
+			exit, hasExited := errors.AsType[*modules.ExitError](err)
+			switch {
+			case !hasExited:
+				return err
+			case exit.Code == hostcmd.ExitUnproved:
+				return settleLoss(t, leader)
+			}
+			return runner.Refusing("%s keeps the leader key", leader).Because("%s", strings.TrimSpace(exit.Stderr)).
+				Next("run `pgrun status`")
+		},
+	})
+}
+
+// Gauge: the kit's wait follows the replay of the member that is promoted.
+func (f Failover) awaitPromotion(ctx context.Context, t *runner.Target, former, wanted string) error {
+	var successor string
+	others := slices.DeleteFunc(slices.Clone(t.Group("postgres")), func(p runner.Peer) bool { return p.Name == former })
+	wait := f.Kit(t).Among(others...).UntilLeader("a replica is promoted", func(c patronikit.Candidate) bool {
+		if patronikit.IsPrimary(c) {
+			successor = c.Name
+		}
+		return successor != ""
+	})
+	if err := t.Ensure(ctx, wait); err != nil {
+		return err
+	}
+	if wanted != "" && successor != wanted {
+		t.Warn("%s was promoted instead of %s, since it had more WAL", successor, wanted)
+	}
+	t.Report(fmt.Sprintf("%s has taken over from %s", successor, former), 0)
+	return nil
+}
