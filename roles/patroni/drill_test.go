@@ -26,8 +26,8 @@ func TestDrill(t *testing.T) {
 		refused string // the drill's refusal
 		broken  string // the error from close-drill
 	}{
-		"the promise holds": {down: 20 * time.Second},
-		"it takes too long": {down: 60 * time.Second, broken: "(the promise is at most 41 s, by patroni.rto: norm)"},
+		"the promise holds": {down: 10 * time.Second},
+		"it takes too long": {down: 60 * time.Second, broken: "(the promise is at most 15 s, by patroni.rto: norm)"},
 		"rows are lost":     {lost: 3, broken: "3 acknowledged rows are lost"},
 		"nobody could be killed": {struck: errors.New("db1: a long transaction"),
 			refused: "the drill ended before anything was measured: db1: a long transaction"},
@@ -85,7 +85,7 @@ func TestDrill(t *testing.T) {
 				if err != nil {
 					return
 				}
-				if f := steps.Figures(); f["lost"] != int64(c.lost) || f["promised_ms"] != 41000 || f["acknowledged"] != int64(rows) || f["outage_ms"] < c.down.Milliseconds() || f["outage_ms"] > c.down.Milliseconds()+500 {
+				if f := steps.Figures(); f["lost"] != int64(c.lost) || f["promised_ms"] != 15000 || f["acknowledged"] != int64(rows) || f["outage_ms"] < c.down.Milliseconds() || f["outage_ms"] > c.down.Milliseconds()+500 {
 					t.Errorf("figures %v", f)
 				}
 				if err = act("close-drill"); (err != nil) != (c.broken != "") || err != nil && !strings.Contains(err.Error(), c.broken) {
@@ -173,6 +173,28 @@ func TestDrillRefusesAHostThatTheClusterNeeds(t *testing.T) {
 			if !runner.IsRefused(err) || !strings.Contains(err.Error(), want) {
 				t.Errorf("got %v, want %s", err, want)
 			}
+		}
+	}
+}
+
+// A leader stays down for the promised outage if the watch will replace it, and otherwise until its key has expired.
+func TestDrillKeepsAMemberDownForOneFailover(t *testing.T) {
+	for _, c := range []struct{ kill, section, seconds string }{
+		{"leader", "", "15"}, {"host", "rto: fast", "10"}, {"replica", "", "40"}, {"leader", "rto: safe", "80"},
+		{"host", "early_failover: off", "40"}, {"host", "synchronous_mode: off", "40"},
+		{"leader", "primary_start_timeout: 300", "40"}, {"host", "primary_start_timeout: 300", "15"},
+	} {
+		m, in := newMachine(t, "db1"), threeMembers(map[string]string{"patroni": c.section})
+		in.Given = map[string]string{"kill": c.kill, "consent": "orders"}
+		m.SetUnit(modules.Unit{Name: "patroni.service", ActiveState: "active"})
+		for _, program := range []string{"systemd-run", "nft", "systemctl"} {
+			m.Say("", program)
+		}
+		target, _ := in.Target(t, "db1", "patroni", m, false)
+		err := in.Action(t, "db1", "patroni", "strike").Do(t.Context(), target)
+		if want := "--on-active=" + c.seconds + " --timer-property=AccuracySec=100ms systemctl start"; err != nil ||
+			!strings.Contains(m.Log(), want) {
+			t.Errorf("%+v: %v\n%s", c, err, m.Log())
 		}
 	}
 }

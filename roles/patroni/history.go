@@ -20,7 +20,11 @@ func (r *Role) showHistory(ctx context.Context, o *runner.Observer, _ history.Pe
 	ctx, cancel := context.WithTimeout(ctx, rest.Deadline)
 	defer cancel()
 	ends, err := rest.Of(o.Host).History(ctx, o)
-	known := history.Patroni{TTL: time.Duration(r.resolveTiming().TTL) * time.Second, HasTimelines: err == nil}
+	timing := r.resolveTiming()
+	known := history.Patroni{TTL: time.Duration(timing.TTL) * time.Second, HasTimelines: err == nil}
+	if timing.IsEarly {
+		known.Silence = time.Duration(timing.Silence) * time.Second
+	}
 	for _, end := range ends {
 		known.Timelines = append(known.Timelines, history.Timeline{
 			Number: end.Timeline + 1, Time: end.Time, Leader: end.Leader, HasTarget: end.Reason != promotionReason,

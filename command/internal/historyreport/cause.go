@@ -37,7 +37,7 @@ const (
 type evidence struct {
 	old, successor string
 	at             time.Time // of the promotion, by the old leader's clock
-	ttl            time.Duration
+	ttl, silence   time.Duration
 	// term is nil if the old leader's log of that time was not read. unread then says why.
 	term   *history.Term
 	unread string
@@ -294,6 +294,9 @@ func (e evidence) judgeFromOutside() verdict {
 	switch v.lines = append(shutDown, failed...); {
 	case e.isReleased() && e.isGone:
 		v.cause, v.why = HostLost, e.old+" was lost: it did not serve then, and does not respond now"
+		if e.silence > 0 && e.release.Host == e.successor {
+			v.lost, v.precision, v.isSuccessorsTime = e.release.Time.Add(-e.silence), About, true
+		}
 	case e.isReleased():
 	case len(failed) == 0 && len(e.findInElection(history.Requested)) > 0:
 		v.isPlanned, v.cause, v.why, v.lines = true, "", "", nil

@@ -68,6 +68,7 @@ func (c *cluster) findPatroni() (best history.Patroni) {
 		if h.patroni.HasTimelines && (!best.HasTimelines || len(h.patroni.Timelines) > len(best.Timelines)) {
 			best.HasTimelines, best.Timelines = true, h.patroni.Timelines
 		}
+		best.Silence = max(best.Silence, h.patroni.Silence)
 		if best.TTL = max(best.TTL, h.patroni.TTL); len(h.patroni.Restores) > 0 {
 			best.Restores = h.patroni.Restores
 		}
@@ -117,6 +118,7 @@ func (c *cluster) collectEvidence(previous, next change, isLast bool) evidence {
 	old, at := c.findHost(name), c.correct(next.leader, next.at)
 	e := evidence{
 		old: name, successor: next.leader, at: at.Add(old.ahead), ttl: c.findPatroni().TTL, term: term, boots: old.boots,
+		silence: c.findPatroni().Silence,
 	}
 	if next.term != nil {
 		e.election, e.hadKey = next.term.Before, next.term.HadKey()

@@ -22,8 +22,8 @@ func handover() string { return "4" + hadKey("db2") + "4.1" + releasedEarly + go
 func TestEarlyRelease(t *testing.T) {
 	const stopped = " db1 postgres [9] LOG: received immediate shutdown request\n"
 	for name, c := range map[string]struct{ log, down, want string }{
-		"host is still down":      {down: "db1", want: "failover db1>db2 host-lost"},
-		"a failover key is stale": {log: "3" + requested[2:], down: "db1", want: "failover db1>db2 host-lost"},
+		"host is still down":      {down: "db1", want: "failover db1>db2 host-lost about 3"},
+		"a failover key is stale": {log: "3" + requested[2:], down: "db1", want: "failover db1>db2 host-lost about 3"},
 		"power cut":               {log: "400 db1 boot\n410 db1 follows 600\n", want: "failover db1>db2 host-lost at-most 4"},
 		"power cut, and a quick boot": {
 			log: "8 db1 boot\n11 db1 follows 600\n", want: "failover db1>db2 host-lost at-most 4",

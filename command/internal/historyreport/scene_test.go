@@ -113,7 +113,8 @@ func (s scene) build(t *testing.T) Report {
 		record.Add(&status, terms...)
 		record.Add(&status, boots...)
 		record.Add(&status, history.Patroni{
-			TTL: 20 * time.Second, HasTimelines: true, Timelines: s.timelines, Restores: s.restores,
+			TTL: 20 * time.Second, Silence: 4 * time.Second,
+			HasTimelines: true, Timelines: s.timelines, Restores: s.restores,
 		})
 		for _, r := range status.Records {
 			c.Event(runner.Event{Event: runner.EventRecord, Host: host, Action: history.Action, Record: r})

@@ -25,7 +25,8 @@ func TestDrillHost(t *testing.T) {
 		name string
 		do   func(*testing.T, *harness.Cluster)
 	}{
-		{"host", drillStep("host", harness.FailoverGap)},
+		{"host", drillStep("host", earlyGapFast)},
+		{"leader", drillStep("leader", earlyGapFast)},
 		{"pgrun dies, with a firewall", killDrillDuringSilence},
 		{"virtual IP", drillHostsWithVirtualIP},
 	} {
@@ -84,9 +85,9 @@ func killDrillDuringSilence(t *testing.T, c *harness.Cluster) {
 	if members := c.AwaitMembers(t, 3*time.Minute); lab.Leader(members).Name == leader.Name {
 		t.Errorf("no failover happened: %+v", members)
 	}
-	w.Finish(t, "drill --kill host, and pgrun is killed", harness.FailoverGap)
+	w.Finish(t, "drill --kill host, and pgrun is killed", earlyGapFast)
 	awaitNoDrillLeft(t, c)
-	c.RunAfterUnlock(t, "--output", "json").WantUnchanged(t, len(c.Hosts))
+	c.RunAfterUnlock(t).WantUnchanged(t, len(c.Hosts))
 }
 
 // drillHostsWithVirtualIP makes all hosts balancers. The silent host must give up the address, and must not claim it.
@@ -127,7 +128,7 @@ func drillHostsWithVirtualIP(t *testing.T, c *harness.Cluster) {
 		r.Want(t, findDrillExitCode(collectFigures(r)))
 		t.Logf("measured: the leader holds the address: %t; %v", isHolder, collectFigures(r))
 		w.AwaitWrites(t, 10*time.Second)
-		w.Finish(t, "drill --kill host on a balancer", harness.FailoverGap)
+		w.Finish(t, "drill --kill host on a balancer", earlyGapFast)
 		if now := findHolder(); (now != holder) != isHolder {
 			t.Errorf("%s had the address, and now %s has it", holder.Name, now.Name)
 		}

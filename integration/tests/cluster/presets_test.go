@@ -18,14 +18,21 @@ type preset struct {
 	rto, mode, standby string
 	ttl                int
 	bound              time.Duration
+	isEarly            bool // the watch releases the leader key
 }
+
+// The budgets for a lost leader whose key the watch releases.
+const (
+	earlyGapFast = 5 * time.Second
+	earlyGapNorm = 8 * time.Second
+)
 
 // rtoPresets returns all presets except fast, which the other tests use.
 func rtoPresets() []preset {
 	return []preset{
-		{"norm", "on", "sync_standby", 30, harness.LostNorm},
-		{"safe", "quorum", "quorum_standby", 60, harness.LostSafe},
-		{"wide", "off", "replica", 120, harness.LostWide},
+		{"norm", "on", "sync_standby", 30, earlyGapNorm, true},
+		{"safe", "quorum", "quorum_standby", 60, harness.LostSafe, false},
+		{"wide", "off", "replica", 120, harness.LostWide, false},
 	}
 }
 
@@ -39,7 +46,12 @@ func TestPresets(t *testing.T) {
 			c.Site(t, "-i", overlay).Want(t, 0)
 			c.AwaitSyncReplica(t, p.standby)
 			awaitLeaderTTL(t, c, p.ttl)
+			since := time.Now().UTC().Format(time.RFC3339)
 			loseLeader(t, c, p.rto, p.bound)
+			r := harness.Run(t, "history", "-i", c.Inventory(), "--since", since).Want(t, 0).WantMentions(t, "failover")
+			if strings.Contains(r.Stdout, "was released early") != p.isEarly {
+				t.Errorf("want an early release: %t\n%s", p.isEarly, r.Stdout)
+			}
 			c.AwaitSyncReplica(t, p.standby)
 			c.Site(t, "-i", overlay).WantUnchanged(t, len(c.Hosts))
 			if p.rto == "norm" {

@@ -15,11 +15,13 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/brokenlab"
 	"github.com/pgrun/pgrun/integration/internal/harness"
 	"github.com/pgrun/pgrun/integration/lab"
+	"github.com/pgrun/pgrun/internal/hostcmd/failover"
 )
 
 // historyEntry is a line of `pgrun history --output json`.
 type historyEntry struct {
 	Event, Kind, Host, From, Cause, Text string
+	EarlyRelease                         string             `json:"early_release"`
 	WithoutLeader                        struct{ MS int64 } `json:"without_leader"`
 	Lines                                []struct{ Host, Text string }
 	During, Run                          struct{ Playbook, User, Login string }
@@ -43,6 +45,7 @@ func TestHistory(t *testing.T) {
 	}{
 		{"Switchover", testSwitchover}, {"Patronictl", testPatronictl}, {"PatroniStopped", testStoppedPatroni},
 		{"PatroniHung", testHungPatroni}, {"PatroniKilled", testKilledPatroni}, {"PostgresCrashed", testCrashedPostgres},
+		{"SilentHost", testSilencedHost}, {"Requested", testRequestedFailover},
 		{"HostLost", testLostHost}, {"HostShutDown", testShutDownHost}, {"EtcdUnreachable", testUnreachableEtcd},
 		{"DiskFull", testFullDisk}, {"FailedBackup", testFailedBackup}, {"StoppedCluster", testStoppedCluster},
 		{"Restore", testRestore},
@@ -87,6 +90,14 @@ func (i incident) wantChange(t *testing.T, code int, kind, cause, quote string) 
 		t.Errorf("got %+v, want a %s from %s with the cause %q and the line %q", e, kind, i.leader.Name, cause, quote)
 	}
 	return e
+}
+
+// wantRelease checks why the leader key was released early; "" means that it was not.
+func (e historyEntry) wantRelease(t *testing.T, reason failover.Reason) {
+	t.Helper()
+	if e.EarlyRelease != string(reason) {
+		t.Errorf("the reason of the early release is %q, want %q", e.EarlyRelease, reason)
+	}
 }
 
 func (i incident) listReplicas() []*lab.Host {
@@ -154,7 +165,7 @@ func testStoppedPatroni(t *testing.T, i incident) {
 	if runs := i.readHistory(t, 0, "run"); runs[0].Run.Playbook != "exec" {
 		t.Errorf("the runs are %+v", runs)
 	}
-	i.wantChange(t, 0, "failover", "patroni-stopped", "Stopping patroni.service")
+	i.wantChange(t, 0, "failover", "patroni-stopped", "Stopping patroni.service").wantRelease(t, "")
 }
 
 func testHungPatroni(t *testing.T, i incident) {
@@ -165,8 +176,32 @@ func testHungPatroni(t *testing.T, i incident) {
 }
 
 func testKilledPatroni(t *testing.T, i incident) {
-	run(t, i.Cluster, "drill", "--kill", "leader", "--yes", "production") // a busy machine may miss its target
-	if e := i.wantChange(t, 0, "failover", "patroni-died", "status=9/KILL"); e.During.Playbook != "drill.yml" {
+	i.runDrill(t, "leader").wantRelease(t, failover.ReasonCrashed)
+}
+
+func testSilencedHost(t *testing.T, i incident) {
+	i.runDrill(t, "host").wantRelease(t, failover.ReasonSilent)
+	run(t, i.Cluster, "logs", "--since", i.since, "--service", "watch").Want(t, 0).
+		WantMentions(t, "took the leader key from "+i.leader.Name)
+}
+
+func (i incident) runDrill(t *testing.T, what string) historyEntry {
+	t.Helper()
+	r := run(t, i.Cluster, "drill", "--kill", what, "--yes", "production") // a busy machine may miss its target
+	t.Log(harness.Tail(r.Stdout, 1200), run(t, i.Cluster, "history", "--since", i.since).Stdout)
+	e := i.wantChange(t, 0, "failover", "patroni-died", "status=9/KILL")
+	if e.During.Playbook != "drill.yml" {
+		t.Errorf("the failover was during %+v", e.During)
+	}
+	return e
+}
+
+// The leader is healthy, so its own logs show no cause.
+func testRequestedFailover(t *testing.T, i incident) {
+	run(t, i.Cluster, "failover.yml", "-e", "consent=production").Want(t, 0)
+	awaitHealthy(t, i.Cluster)
+	e := i.wantChange(t, 0, "failover", "early-release", "was released early")
+	if e.wantRelease(t, failover.ReasonRequested); e.During.Playbook != "failover.yml" {
 		t.Errorf("the failover was during %+v", e.During)
 	}
 }
@@ -177,7 +212,8 @@ func testCrashedPostgres(t *testing.T, i incident) {
 	i.onLeader(t, "chmod 0 "+data+"/global/pg_control; kill -9 $(head -1 "+data+"/postmaster.pid)",
 		"chmod 600 "+data+"/global/pg_control")
 	i.awaitSuccessor(t)
-	i.wantChange(t, 0, "failover", "postgres-crashed", "unexpected postmaster exit")
+	i.wantChange(t, 0, "failover", "postgres-crashed", "unexpected postmaster exit").
+		wantRelease(t, failover.ReasonCrashed)
 }
 
 func testLostHost(t *testing.T, i incident) {
@@ -185,13 +221,14 @@ func testLostHost(t *testing.T, i incident) {
 	func() {
 		defer func() { harness.Must(t, i.Start(t.Context(), i.leader)) }()
 		i.awaitSuccessor(t)
-		i.wantChange(t, harness.ExitUnreachable, "failover", "host-lost", "Request failed to "+i.leader.Name)
+		i.wantChange(t, harness.ExitUnreachable, "failover", "host-lost", "was released early").
+			wantRelease(t, failover.ReasonSilent)
 		t.Log(run(t, i.Cluster, "history", "--since", i.since).WantMentions(t, "warning: "+i.leader.Name).Stdout)
 		if page := writePage(t, i.Cluster, "status", harness.ExitRefused); !strings.Contains(page, "was lost: it did not") {
 			t.Error("the page lacks the failover")
 		}
 	}()
-	i.wantChange(t, 0, "failover", "host-lost", "Reached target sysinit.target")
+	i.wantChange(t, 0, "failover", "host-lost", "Reached target sysinit.target").wantRelease(t, failover.ReasonSilent)
 	if boot := i.readHistory(t, 0, "boot")[0]; boot.Host != i.leader.Name || !strings.Contains(boot.Text, "no shutdown") {
 		t.Errorf("the boot is %+v", boot)
 	}
@@ -217,9 +254,14 @@ func testUnreachableEtcd(t *testing.T, i incident) {
 	func() {
 		defer func() { harness.Must(t, i.leader.Heal(t.Context())) }()
 		i.awaitSuccessor(t)
+		// The successor is promoted before the old leader has given up on etcd.
+		harness.Eventually(t, time.Minute, func(ctx context.Context) error {
+			_, err := i.leader.Exec(ctx, "journalctl", "--unit=patroni", "--since=-1min", "--grep=DCS is not accessible")
+			return err
+		})
 	}()
 	awaitHealthy(t, i.Cluster)
-	i.wantChange(t, 0, "failover", "etcd-unreachable", "DCS")
+	i.wantChange(t, 0, "failover", "etcd-unreachable", "DCS").wantRelease(t, failover.ReasonSilent)
 }
 
 // The WAL of a replica moves to a tmpfs, which is filled once that member is the leader.

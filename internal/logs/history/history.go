@@ -141,6 +141,8 @@ func newLine(e hostlog.Entry) Line {
 // Patroni is what a member's Patroni and etcd know of the past.
 type Patroni struct {
 	TTL time.Duration // of the leader lock, as in the inventory
+	// Silence is how long the watch waits for a leader's host. It is zero if the watch releases no key.
+	Silence time.Duration
 	// HasTimelines is false if Patroni's history could not be read.
 	HasTimelines bool
 	Timelines    []Timeline

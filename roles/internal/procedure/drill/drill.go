@@ -55,11 +55,6 @@ func killsLeader(what string) bool { return what == service.Leader || what == se
 
 func killsMember(what string) bool { return killsLeader(what) || what == service.Replica }
 
-// memberDowntime returns how long a member is kept down: until its keys in etcd have expired.
-func (d Drill) memberDowntime(string) time.Duration {
-	return time.Duration(d.Timing.TTL)*time.Second + d.Timing.Loops(2)
-}
-
 // openDrill creates the table to which a drill writes.
 func (d Drill) openDrill(ctx context.Context, t *runner.Target) error {
 	what := service.Killed(t.Observer)
@@ -167,6 +162,7 @@ func isEtcdLeader(ctx context.Context, o *runner.Observer) (bool, error) {
 //
 // Gauge: the recovery and replay of the killed member.
 func (d Drill) runDrill(ctx context.Context, t *runner.Target) error {
+	d = d.adaptTiming(t.Observer)
 	what := service.Killed(t.Observer)
 	promised, _ := d.promisedOutage(what)
 	endpoint := probe.Application(t.View)
@@ -289,7 +285,7 @@ func (d Drill) checkVictim(ctx context.Context, o *runner.Observer) error {
 }
 
 func (d Drill) strike(ctx context.Context, t *runner.Target) error {
-	if service.Killed(t.Observer) == service.Host {
+	if d = d.adaptTiming(t.Observer); service.Killed(t.Observer) == service.Host {
 		return d.killHost(ctx, t)
 	}
 	return d.killMember(ctx, t)
@@ -318,46 +314,6 @@ func (d Drill) killMember(ctx context.Context, t *runner.Target) error {
 			}}))
 }
 
-// How long clients may be unable to write when something other than the leader is lost.
-const (
-	// balancerPromise is how long another balancer may take to acquire the virtual IP, or systemd to restart the only
-	// balancer.
-	balancerPromise = 10 * time.Second
-	// etcdPromise allows for an etcd leader election. Patroni's leader keeps running meanwhile.
-	etcdPromise = 5 * time.Second
-)
-
-// promisedOutage returns the longest write outage that pgrun promises, and what that limit is based on.
-func (d Drill) promisedOutage(what string) (time.Duration, string) {
-	switch what {
-	case service.Balancer:
-		return balancerPromise, "when a balancer is lost"
-	case service.Etcd:
-		return etcdPromise, "when etcd elects another leader"
-	}
-	return d.Timing.Failover(), "by patroni.rto: " + d.Timing.RTO
-}
-
-// describeOutage formats the measured outage next to the promised maximum.
-func (d Drill) describeOutage(what string, gap time.Duration) string {
-	promised, by := d.promisedOutage(what)
-	return fmt.Sprintf("clients could not write for %s (the promise is at most %s, %s)", formatMeasured(gap),
-		formatLimit(promised), by)
-}
-
-// brokenPromises describes how the drill's result violates the limits on outage and data loss.
-func (d Drill) brokenPromises(what string, gap time.Duration, lost int, v *runner.View) string {
-	var list []string
-	if promised, _ := d.promisedOutage(what); gap > promised {
-		list = append(list, d.describeOutage(what, gap))
-	}
-	// Without synchronous replication, losing the last commits of a killed leader is not a violation.
-	if lost > 0 && (!killsLeader(what) || d.Gate(v).Synchronous) {
-		list = append(list, fmt.Sprintf("%d acknowledged rows are lost", lost))
-	}
-	return strings.Join(list, "; ")
-}
-
 // closeDrill reports whether the outage and the data loss stayed within the promised limits. It runs once everything is
 // running again.
 func (d Drill) closeDrill(_ context.Context, t *runner.Target) error {
@@ -383,8 +339,3 @@ func rowsLost(n int) string {
 	}
 	return fmt.Sprintf("%d of them are lost", n)
 }
-
-// formatLimit formats a configured duration, without rounding.
-func formatLimit(d time.Duration) string { return fmt.Sprintf("%g s", d.Seconds()) }
-
-func formatMeasured(d time.Duration) string { return fmt.Sprintf("%.1f s", d.Seconds()) }
