@@ -22,7 +22,9 @@ func TestFollow(t *testing.T) {
 	asked := 0
 	h.Answer(func(command modules.Command) (string, error) {
 		asked++
-		if told := command.Argv[len(command.Argv)-1]; !strings.HasPrefix(told, "set server writes/db1 health down; set server writes/db2 health up; ") {
+		const want = "set server primary-db2/db2 health up; set server primary-db1/db1 health down; " +
+			"set server writes/db1 health down; set server writes/db2 health up; "
+		if told := command.Argv[len(command.Argv)-1]; !strings.HasPrefix(told, want) {
 			t.Errorf("told %q", told)
 		}
 		former := map[bool]string{true: "2", false: "0"}[asked == 1]

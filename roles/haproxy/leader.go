@@ -123,7 +123,7 @@ func formatSocketCommand(ctx context.Context, r modules.Reader, line string) str
 const followTimeout = 25 * time.Second
 
 // Follow makes HAProxy route writes to the new leader as soon as the leader accepts them. HAProxy's own health checks
-// would take a second or two longer.
+// would take up to two seconds longer.
 //
 // Bounded: it is a shortcut. After its timeout, HAProxy's health checks find the leader.
 func Follow(ctx context.Context, h modules.Host, v *runner.View) error {
@@ -188,10 +188,12 @@ func waitForPrimary(ctx context.Context, r modules.Reader, v *runner.View) (stri
 // routeCommands returns the admin socket commands that make HAProxy send all writes to the leader. The last command
 // prints the resulting server states.
 func routeCommands(v *runner.View, leader string) string {
-	var commands []string
+	// The next check of the writes port would undo a state that the backend primary-NAME does not have.
+	commands := []string{fmt.Sprintf("set server %s%s/%[2]s health up", primaryPrefix, leader)}
 	for _, p := range v.Group("postgres") {
 		if p.Name != leader {
-			commands = append(commands, fmt.Sprintf("set server %s/%s health down", writes, p.Name))
+			commands = append(commands, fmt.Sprintf("set server %s%s/%[2]s health down", primaryPrefix, p.Name),
+				fmt.Sprintf("set server %s/%s health down", writes, p.Name))
 		}
 	}
 	commands = append(commands, fmt.Sprintf("set server %s/%s health up", writes, leader))

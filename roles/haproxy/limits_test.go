@@ -30,7 +30,7 @@ func TestStatusOfConnectionLimits(t *testing.T) {
 		},
 		"global": {
 			metrics: "haproxy_process_max_connections 9\nhaproxy_process_current_connections 9\n",
-			want:    `"set maxconn global 8100"`, hinders: runner.Writes | runner.Reads,
+			want:    `"set maxconn global 8200"`, hinders: runner.Writes | runner.Reads,
 		},
 	} {
 		c, b := newCluster("", "", "", ""), newBalancer()

@@ -9,13 +9,6 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-const (
-	// pooledInterval is how often the backend pooled copies the state of the writes port. No request leaves the process.
-	pooledInterval = 200 * time.Millisecond
-	// pooledCheckConnections is the connection limit of the frontend that reports that state.
-	pooledCheckConnections = 100
-)
-
 // pooledBackend keeps the connections of this balancer's PgBouncer open until there is a leader.
 //
 // PgBouncer queues its clients while a login to the server is pending, but rejects them from the first failed login
@@ -38,11 +31,11 @@ func (r *Role) buildPooledBackend(v *runner.View, checks healthChecks) *pooledBa
 	if wait == 0 || !ok {
 		return nil
 	}
-	attempt := max(500*time.Millisecond, checks.Fast/2) // HAProxy never pauses for more than a second
+	attempt := max(250*time.Millisecond, checks.Primary.Fast/2) // HAProxy never pauses for more than a second
 	return &pooledBackend{
 		Sources: slices.Compact([]netip.Addr{own, v.Host.Address}),
 		Attempt: attempt, Retries: int(wait / attempt),
-		Interval: pooledInterval, Fall: int(attempt/pooledInterval) + 2, Delay: 2 * pooledInterval,
-		Connections: pooledCheckConnections,
+		Interval: stateInterval, Fall: int(attempt/stateInterval) + 2, Delay: newPrimaryChoice().Delay,
+		Connections: stateConnections,
 	}
 }

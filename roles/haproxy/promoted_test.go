@@ -18,15 +18,14 @@ func TestWritesWaitForThePromotion(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, port, _ := strings.Cut(text, "\nlisten writes\n")
-	port, _, _ = strings.Cut(port, "\nlisten ")
-	for _, line := range []string{"option httpchk GET /primary", "http-check expect status 200",
-		"default-server rise 1 on-marked-down shutdown-sessions"} {
-		if !strings.Contains(port, "    "+line+"\n") {
-			t.Errorf("the writes port has no %q", line)
+	_, check, _ := strings.Cut(text, "\nbackend primary-db1\n")
+	check, _, _ = strings.Cut(check, "\nbackend ")
+	for _, line := range []string{"option httpchk GET /primary", "http-check expect status 200"} {
+		if !strings.Contains(check, "    "+line+"\n") {
+			t.Errorf("the check of db1 has no %q", line)
 		}
 	}
-	found := regexp.MustCompile(`(?m)^ +http-check expect error-status L7STS rstring '(.+)'$`).FindStringSubmatch(port)
+	found := regexp.MustCompile(`(?m)^ +http-check expect .* rstring '(.+primary.+)'$`).FindStringSubmatch(check)
 	if found == nil {
 		t.Fatal("the writes port does not look at the role")
 	}

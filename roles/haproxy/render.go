@@ -44,8 +44,9 @@ type templateData struct {
 	Health         string   // the socket for the virtual IP's health check; "" if unused
 	// Leader is the proxy that tracks the leader. That is usually the writes proxy, but not in a standby cluster, where
 	// the writes proxy has no server up.
-	Leader string
-	Pooled *pooledBackend
+	Leader  string
+	Primary primaryChoice
+	Pooled  *pooledBackend
 }
 
 // listener is a port that routes to the servers whose Patroni returns 200 for Check.
@@ -53,7 +54,7 @@ type listener struct {
 	Name   string
 	Port   int
 	Check  string
-	Single bool // at most one server should be up
+	Single bool // routes to the one server that primaryChoice selects, and has no Check
 	// Direct follows the writes port, but connects to PostgreSQL instead of its pooler.
 	Direct bool
 	// Fallback routes to the server of the writes port when no other server is up.
@@ -93,7 +94,7 @@ func (r *Role) buildTemplateData(v *runner.View) (templateData, error) {
 	if cluster.Replicates(v) {
 		leader = "leader"
 	}
-	total, pooled := len(listens)*r.MaxConnections+statisticsConnections, r.buildPooledBackend(v, times)
+	total, pooled := len(listens)*r.MaxConnections+statisticsConnections+stateConnections, r.buildPooledBackend(v, times)
 	if r.directPort(v) != 0 {
 		total -= max(r.MaxConnections-directConnections, 0)
 	}
@@ -101,7 +102,7 @@ func (r *Role) buildTemplateData(v *runner.View) (templateData, error) {
 		total += pooled.Connections
 	}
 	return templateData{
-		Leader: leader, Pooled: pooled,
+		Leader: leader, Primary: newPrimaryChoice(), Pooled: pooled,
 		Role: r, Bind: r.listBindings(v), Listens: listens, Servers: servers, Checks: times,
 		Clients: r.allowedClients(v), Collectors: r.allowedCollectors(v),
 		Total: total, StatisticsMost: statisticsConnections,
@@ -148,7 +149,7 @@ func (r *Role) listListeners(v *runner.View) []listener {
 	}
 	var offered []listener
 	for _, l := range []listener{
-		{Name: writes, Port: r.WritesPort, Check: "/primary", Single: true},
+		{Name: writes, Port: r.WritesPort, Single: true},
 		{Name: "replicas", Port: r.ReplicasPort, Check: "/replica" + lag, Fallback: r.ReplicasFallback, Streaming: true},
 		{Name: "synchronous", Port: r.SynchronousPort, Check: "/sync", Quorum: true, Seldom: true},
 		{Name: "asynchronous", Port: r.AsynchronousPort, Check: "/async" + lag, Seldom: true, Streaming: true,

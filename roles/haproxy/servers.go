@@ -156,6 +156,7 @@ type healthChecks struct {
 	Inter, Fast, Down time.Duration // check intervals for a server that is up, in transition, or down
 	Timeout           time.Duration // for Patroni's response
 	Rise, Fall        int           // consecutive checks that mark a server up or down
+	Primary           primaryChecks // replace the above, except Timeout, for the writes port
 }
 
 // Seldom is the check interval for a server that is down in the synchronous or asynchronous backend. The interval is
@@ -163,23 +164,22 @@ type healthChecks struct {
 // connection, which takes CPU time from the failover.
 func (c healthChecks) Seldom() time.Duration { return 3 * c.Inter }
 
-// checksFor returns the health checks for a patroni.rto preset. They mark a hung leader down well before Patroni can
-// promote another member, and they detect a new leader within the preset's RTO. Slower presets give a busy host more
-// time to respond, since HAProxy closes a server's sessions after three timeouts.
+// checksFor returns the health checks for a patroni.rto preset. Slower presets give a busy host more time to respond.
 //
-// The settings come from Pigsty, with two changes. First, two consecutive successes mark a server up. Second, a server
-// that is down is checked as often as one in transition, so that writes resume quickly if it becomes the leader.
+// Each request costs Patroni CPU time, so only one check is frequent: whether a replica has been promoted. The check of
+// the primary need not be, since the promotion ends its sessions. The other settings come from Pigsty, except that two
+// consecutive successes mark a server up, and a server that is down is checked as often as one in transition.
 func checksFor(rto string) (healthChecks, bool) {
 	const ms = time.Millisecond
 	switch rto {
 	case "fast":
-		return healthChecks{1000 * ms, 500 * ms, 500 * ms, 3000 * ms, 2, 3}, true
+		return healthChecks{1000 * ms, 500 * ms, 500 * ms, 3000 * ms, 2, 3, primaryChecks{1000 * ms, 250 * ms, 2}}, true
 	case "norm", "":
-		return healthChecks{2000 * ms, 1000 * ms, 1000 * ms, 3000 * ms, 2, 3}, true
+		return healthChecks{2000 * ms, 1000 * ms, 1000 * ms, 3000 * ms, 2, 3, primaryChecks{1000 * ms, 250 * ms, 2}}, true
 	case "safe":
-		return healthChecks{3000 * ms, 1500 * ms, 1500 * ms, 5000 * ms, 2, 3}, true
+		return healthChecks{3000 * ms, 1500 * ms, 1500 * ms, 5000 * ms, 2, 3, primaryChecks{3000 * ms, 1500 * ms, 3}}, true
 	case "wide":
-		return healthChecks{4000 * ms, 2000 * ms, 2000 * ms, 10000 * ms, 2, 3}, true
+		return healthChecks{4000 * ms, 2000 * ms, 2000 * ms, 10000 * ms, 2, 3, primaryChecks{4000 * ms, 2000 * ms, 3}}, true
 	}
 	return healthChecks{}, false
 }
@@ -248,7 +248,7 @@ func refuseLostServers(ctx context.Context, r modules.Reader, v *runner.View) er
 	return nil
 }
 
-// serverLine matches a server line of the writes port, as the template writes it.
+// serverLine matches the line of a server whose Patroni is checked, as the template writes it.
 var serverLine = regexp.MustCompile(`(?m)^ +server (\S+) (\S+):(\d+) check port (\d+)( check-ssl)?`)
 
 // configuredServers returns the Patroni REST APIs that an HAProxy configuration uses for health checks, without

@@ -140,7 +140,7 @@ func statisticsLines(text []byte) ([]statsRow, error) {
 			})
 		}
 	}
-	return withoutIdleBackups(lines), nil
+	return withoutIdleBackups(withPatroniChecks(lines)), nil
 }
 
 // withoutIdleBackups drops the rows of the backup servers NAME:stale while a replica streams. They are up, but get no

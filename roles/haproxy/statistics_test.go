@@ -100,3 +100,12 @@ func TestVersions(t *testing.T) {
 		t.Error("an empty output gives a version")
 	}
 }
+
+func TestWritesShowPatronisCheck(t *testing.T) {
+	const page = "# pxname,svname,slim,status,check_status\nwrites,db1,,UP,L7OK\nwrites,db2,,DOWN,L7STS\n" +
+		"primary-db1,db1,,DOWN,L4CON\nprimary-db1,BACKEND,,DOWN,\nprimary-db2,db2,,UP,INI\n"
+	got, err := serverStates([]byte(page), writes)
+	if err != nil || len(got) != 2 || !got[0].isUp() || !got[0].lacksResponse() || got[1].isChecked() {
+		t.Errorf("%v, %v", got, err)
+	}
+}

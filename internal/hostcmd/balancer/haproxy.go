@@ -112,22 +112,32 @@ func endPooledWait(socket, state string) {
 // stillConfigured filters HAProxy's saved server states. It drops each server whose address or ports have changed in
 // the configuration, because the saved values would override the new ones.
 func stillConfigured(state, config string) string {
-	const name, address, port, checkPort, agentPort, columns = 3, 4, 18, 21, 24, 25
-	configured := map[string]bool{}
+	const backend, name, address, port, checkPort, checkAddress, agentPort, columns = 1, 3, 4, 18, 21, 22, 24, 25
+	checkPorts, section := map[string]string{}, ""
 	for line := range strings.Lines(config) {
-		if f := strings.Fields(line); len(f) >= 6 && f[0] == "server" { // server NAME ADDRESS:PORT check port PORT
-			configured[strings.Join(f[1:6], " ")] = true
+		switch f := strings.Fields(line); {
+		case len(f) == 2 && (f[0] == "listen" || f[0] == "backend"):
+			section = f[1]
+		case len(f) >= 6 && f[0] == "server" && f[3] == "check": // server NAME ADDRESS:PORT check port PORT
+			checkPorts[section+" "+f[1]+" "+f[2]] = f[5]
+		case len(f) == 4 && f[0] == "server" && f[3] == "check": // through a Unix socket
+			checkPorts[section+" "+f[1]+" "+f[2]] = "0"
 		}
 	}
 	var kept strings.Builder
 	for line := range strings.Lines(state) {
 		f := strings.Fields(line)
-		switch {
-		case len(f) < 2 || strings.Trim(f[0], "0123456789") != "": // not a server line
+		if len(f) < 2 || strings.Trim(f[0], "0123456789") != "" { // not a server line
 			kept.WriteString(line)
-		case len(f) != columns: // no current version writes such lines
-		case configured[f[name]+" "+net.JoinHostPort(f[address], f[port])+" check port "+f[checkPort]]:
-			f[agentPort] = "0" // there is no agent
+			continue
+		}
+		if len(f) != columns { // no current version writes such lines
+			continue
+		}
+		// A server that is checked through a socket now keeps its state, such as MAINT, from when it had a port.
+		if wanted := checkPorts[f[backend]+" "+f[name]+" "+net.JoinHostPort(f[address], f[port])]; wanted == "0" ||
+			wanted == f[checkPort] {
+			f[checkPort], f[checkAddress], f[agentPort] = wanted, "-", "0" // there is no agent
 			kept.WriteString(strings.Join(f, " ") + "\n")
 		}
 	}

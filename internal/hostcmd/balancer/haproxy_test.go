@@ -76,7 +76,8 @@ func TestAFullQueueIsWaitedFor(t *testing.T) {
 
 func TestOnlyServersThatAreStillConfiguredAreSaved(t *testing.T) {
 	const head = "1\n# be_id be_name\n"
-	const config = "    server db1 10.0.0.1:5432 check port 8008\n    server db2 [fd00::2]:5432 check port 8008 ssl\n"
+	const config = "listen writes\n    server db1 10.0.0.1:5432 check port 8008\n" +
+		"    server db2 [fd00::2]:5432 check port 8008 ssl\n"
 	line := func(server, port, check, agent string) string {
 		return "3 writes 1 " + server + " 2 0 1 1 7 15 3 4 6 0 0 0 - " + port + " - 0 " + check + " - - " + agent + "\n"
 	}
@@ -86,6 +87,12 @@ func TestOnlyServersThatAreStillConfiguredAreSaved(t *testing.T) {
 	want := head + line("db1 10.0.0.1", "5432", "8008", "0") + line("db2 fd00::2", "5432", "8008", "0") + "\n"
 	if got := stillConfigured(state, config); got != want {
 		t.Errorf("saved is\n%s", got)
+	}
+	const bySocket = "listen writes\n    server db1 10.0.0.1:5432 check\n" +
+		"backend primary-db2\n    server db2 [fd00::2]:5432 check port 8008\n"
+	state = head + line("db1 10.0.0.1", "5432", "8008", "0") + line("db2 fd00::2", "5432", "8008", "0")
+	if got := stillConfigured(state, bySocket); got != head+line("db1 10.0.0.1", "5432", "0", "0") {
+		t.Errorf("with a check through a socket, saved is\n%s", got)
 	}
 }
 
