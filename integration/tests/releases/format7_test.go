@@ -77,6 +77,9 @@ func TestClusterOfFormat7(t *testing.T) {
 	if now := harness.SQL(t, leader, currentTimeline); now != timeline {
 		t.Errorf("the timeline has changed from %s to %s", timeline, now)
 	}
+	for _, h := range c.Databases() {
+		harness.Exec(t, h, "systemctl", "is-active", "pgrun-watch.service")
+	}
 	c.CheckHealthy(t)
 
 	scenario.FailoverUnderLoad(t, c)
