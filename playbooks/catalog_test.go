@@ -131,6 +131,19 @@ func withQuorum(catalog Catalog) Catalog {
 	return catalog
 }
 
+func withRebuild(catalog Catalog) Catalog {
+	actions := map[string]string{
+		"etcd":    "check set-aside bootstrap",
+		"patroni": "check block stop-primary stop-replicas survey start-leader start-replicas close",
+	}
+	for i, role := range catalog {
+		for name := range strings.FieldsSeq(actions[role.Name]) {
+			catalog[i].Actions = append(catalog[i].Actions, CatalogAction{Name: "rebuild-" + name, Takes: []string{"without"}})
+		}
+	}
+	return catalog
+}
+
 func TestBuiltInPlaybooks(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, name := range BuiltIns() {
@@ -139,7 +152,7 @@ func TestBuiltInPlaybooks(t *testing.T) {
 		pooler := CatalogRole{Name: "pgbouncer", Actions: []CatalogAction{
 			{Name: "release"}, {Name: "reconnect"}, {Name: "recycle"},
 		}}
-		catalog := withClone(withReboots(withDowntime(withImport(builtInCatalog()))))
+		catalog := withClone(withReboots(withDowntime(withImport(withRebuild(builtInCatalog())))))
 		book.Validate(append(withMajorUpgrade(append(withRegions(withQuorum(catalog)), pooler)),
 			CatalogRole{Name: "pgmonitor", Actions: []CatalogAction{{Name: "introduce"}, {Name: "forget"}}}), &problems)
 		if err := problems.Err(); err != nil || !book.BuiltIn || len(book.Plays) == 0 {

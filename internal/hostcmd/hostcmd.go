@@ -16,6 +16,7 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/internal/hostcmd/balancer"
 	"github.com/pgrun/pgrun/internal/hostcmd/clonesource"
+	"github.com/pgrun/pgrun/internal/hostcmd/etcdstop"
 	"github.com/pgrun/pgrun/internal/hostcmd/failover"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
@@ -43,7 +44,7 @@ func allCommands() []helper.Command {
 		failover.Commands(),
 		region.Commands(), walscan.Commands(), clonesource.Commands(), ldapwatch.Commands(),
 		[]helper.Command{inert.Make(), prefetch.Batch(), replica.CopyLeader(), logstream.Command(),
-			memory.FitKernel(), memory.FitPatroni(), upkeep.Command(),
+			memory.FitKernel(), memory.FitPatroni(), upkeep.Command(), etcdstop.Transfer(),
 			importer.InspectCommand(), importer.WorkCommand(), importer.StatusCommand(), pooler.Reconnect()})
 }
 

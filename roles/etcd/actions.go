@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/procedure/region/regionstate"
 	"github.com/pgrun/pgrun/roles/internal/status/observe"
 	"github.com/pgrun/pgrun/roles/naming"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
@@ -31,7 +32,7 @@ func (r *Role) Actions() []runner.Action {
 	status := slices.IndexFunc(common, func(a runner.Action) bool { return a.Name == runner.ActionStatus })
 	common[status].Show = r.showStatus
 	common = observe.WithStatus(common, r.observeQuorum)
-	return append(append(common, r.recoveryActions()...), r.rereadAction(), r.trustAction(),
+	return append(slices.Concat(common, r.recoveryActions(), r.rebuildActions()), r.rereadAction(), r.trustAction(),
 		runner.Action{Name: "restart-expired", Do: r.restartExpired},
 		runner.Action{Name: "check", Unanimous: true, Do: r.checkMembers},
 		runner.Action{Name: "replace", OneByOne: true, Due: r.replaceDue, Gate: r.gateQuorum, Settle: settleTimeout,
@@ -172,7 +173,7 @@ func (m *member) transferLeadership() modules.Module {
 			if err != nil {
 				return nil, err
 			}
-			successor, ok := c.pickSuccessor(s.MemberID)
+			successor, ok := c.pickSuccessor(s.MemberID, m.findPrimaryHost(ctx, r))
 			if !ok {
 				if len(c.voters()) == 1 {
 					return nil, nil // single-member cluster
@@ -192,30 +193,46 @@ func (m *member) transferChange(successor api.Member) *modules.Change {
 	}
 }
 
-// pickSuccessor returns the healthy voter with the highest applied index.
-func (c *cluster) pickSuccessor(leader uint64) (successor api.Member, ok bool) {
+// findPrimaryHost returns the host of PostgreSQL's leader if it is a member of etcd and responds at once, or else "".
+func (m *member) findPrimaryHost(ctx context.Context, r modules.Reader) string {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	for p := range m.view.Each("postgres") {
+		if !p.In(Name) {
+			continue
+		}
+		if node, err := rest.Of(p).Node(ctx, r); err == nil && node.HoldsLock() {
+			return p.Name
+		}
+	}
+	return ""
+}
+
+// pickSuccessor returns the healthy voter with the highest applied index. It takes the member on the host of
+// PostgreSQL's leader only if there is no other: the loss of that host would delay the failover by an election.
+func (c *cluster) pickSuccessor(leader uint64, primaryHost string) (successor api.Member, ok bool) {
 	for _, l := range c.healthyVoters() {
-		if l.ID != leader && (!ok || c.status[l.ID].Applied > c.status[successor.ID].Applied) {
+		if l.ID == leader || ok && l.Name == primaryHost {
+			continue
+		}
+		if !ok || successor.Name == primaryHost || c.status[l.ID].Applied > c.status[successor.ID].Applied {
 			successor, ok = l, true
 		}
 	}
 	return successor, ok
 }
 
-// Bounded: one election of etcd.
+// transferTo returns when etcd has made the successor its leader. It does not check where the leadership is afterwards,
+// since it may move at any time. If it has come back by the stop, the unit transfers it again.
 func (m *member) transferTo(ctx context.Context, h modules.Host, successor api.Member) error {
-	if err := m.localClient(h.Send).TransferLeadership(ctx, successor.ID); err != nil {
-		return fmt.Errorf("cannot transfer leadership to %s: %w", nameOf(successor), err)
+	failure := m.localClient(h.Send).TransferLeadership(ctx, successor.ID)
+	if failure == nil {
+		return nil
 	}
-	for {
-		s, err := m.localClient(h.Get).Status(ctx)
-		if err == nil && s.Leader != 0 && !s.Leads() {
-			return nil
-		}
-		if err := modules.Pause(ctx, pollEvery); err != nil {
-			return fmt.Errorf("%s is still the leader: %w", m.me.Name, err)
-		}
+	if s, err := m.localClient(h.Get).Status(ctx); err == nil && s.Leader != 0 && !s.Leads() {
+		return nil // somebody else has moved it
 	}
+	return fmt.Errorf("cannot transfer leadership to %s: %w", nameOf(successor), failure)
 }
 
 // auditTLS reports whether the running member uses TLS.

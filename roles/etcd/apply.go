@@ -3,7 +3,6 @@ package etcd
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -31,6 +30,11 @@ func (m *member) apply(ctx context.Context, t *runner.Target) error {
 	if err := m.prepareHost(ctx, t); err != nil {
 		return err
 	}
+	return m.start(ctx, t)
+}
+
+// start starts a member whose host is prepared.
+func (m *member) start(ctx context.Context, t *runner.Target) error {
 	data, err := m.confirmData(ctx, t)
 	if err != nil {
 		return err
@@ -93,6 +97,16 @@ func (m *member) prepareHost(ctx context.Context, t *runner.Target) error {
 	if err := m.checkDataDir(ctx, t); err != nil {
 		return err
 	}
+	if err := m.prepareDirs(ctx, t); err != nil {
+		return err
+	}
+	if err := ensureAbruptStop(ctx, t); err != nil {
+		return err
+	}
+	return pki.Ensure(ctx, t, Name)
+}
+
+func (m *member) prepareDirs(ctx context.Context, t *runner.Target) error {
 	own := modules.Attributes{Owner: "etcd", Group: "etcd", Mode: 0o700}
 	dirs := []modules.Module{
 		modules.Directory{Path: "/etc/etcd", Attributes: modules.Root(0o755)},
@@ -103,10 +117,7 @@ func (m *member) prepareHost(ctx context.Context, t *runner.Target) error {
 	if m.DataDir == "" {
 		dirs = append(dirs, modules.Directory{Path: "/var/lib/etcd", Attributes: own})
 	}
-	if err := t.Ensure(ctx, append(dirs, modules.Directory{Path: m.data, Attributes: own})...); err != nil {
-		return err
-	}
-	return pki.Ensure(ctx, t, Name)
+	return t.Ensure(ctx, append(dirs, modules.Directory{Path: m.data, Attributes: own})...)
 }
 
 func (m *member) refuseForeignDir(ctx context.Context, r modules.Reader) error {
@@ -131,8 +142,13 @@ func (m *member) decideStart(ctx context.Context, t *runner.Target) (founding.De
 	if err != nil {
 		return founding.Decision{}, err
 	}
+	databases, err := m.findDatabases(ctx, t)
+	if err != nil {
+		return founding.Decision{}, err
+	}
 	return founding.Discover(ctx, t, founding.Question{
-		Me: m.me, Members: m.members, Without: m.BootstrapWithout, Failed: t.Failed, Record: record.ClusterID, RecordPath: founding.RecordPath(t.Cluster),
+		Me: m.me, Members: m.members, Without: m.BootstrapWithout, Failed: t.Failed, Databases: databases,
+		Record: record.ClusterID, RecordPath: founding.RecordPath(t.Cluster),
 	})
 }
 
@@ -370,20 +386,4 @@ func (m *member) untilServing(name string, timeout time.Duration) modules.Until 
 		return "", modules.Hopeless(modules.Hint(fmt.Errorf("etcd does not start; it logged: %s", message),
 			"%s", cmp.Or(m.adviseRepair(ctx, r, message).String(), journald.NoCure(m.me.Name, unit).String())))
 	}}
-}
-
-// fatalMessage returns the fatal error with which etcd has just exited, or "" if there is none.
-func fatalMessage(ctx context.Context, r modules.Reader) string {
-	// systemd restarts a failed etcd after two seconds, so a recurring error is in the last ten seconds of the log.
-	message := ""
-	for _, line := range journald.Read(ctx, r, unit, time.Now().Add(-10*time.Second)) {
-		var entry struct{ Level, Msg, Error string }
-		if json.Unmarshal([]byte(line), &entry) != nil || entry.Level != "fatal" && entry.Level != "panic" {
-			continue
-		}
-		if message = entry.Msg; entry.Error != "" {
-			message += ": " + entry.Error
-		}
-	}
-	return message
 }

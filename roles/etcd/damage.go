@@ -2,6 +2,7 @@ package etcd
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,13 +14,14 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/founding"
 	"github.com/pgrun/pgrun/roles/internal/journald"
+	"github.com/pgrun/pgrun/roles/internal/procedure/rebuildetcd/rebuildstate"
 	"github.com/pgrun/pgrun/runner"
 )
 
 var (
 	// damagedData matches the messages with which etcd gives up on its WAL, its snapshots or its database.
 	damagedData = regexp.MustCompile(`(?i)\bwal(pb)?\b|crc mismatch|snapshot|backend|\bbb?olt|freepages|freelist|` +
-		`invalid (database|page)|\bpage \d+|checksum|corrupt|tocommit|unexpected EOF`)
+		`invalid (database|page)|\bpage (\d+|expected)|checksum|corrupt|tocommit|unexpected EOF`)
 	// machineFault matches the errors that would meet new data too.
 	machineFault = regexp.MustCompile(`(?i)permission denied|no space left|read-only file system|input/output error|` +
 		`already locked|cannot allocate|too many open files`)
@@ -49,12 +51,16 @@ func (m *member) adviseRepair(ctx context.Context, r modules.Reader, logged stri
 	case !damagedData.MatchString(logged) || machineFault.MatchString(logged):
 		return nil
 	case !m.haveOthersQuorum(ctx, r):
-		return advice.Say("keep the damaged data, since the other members have no quorum; bring them back " +
-			"first; or, if their data is lost too, see recover-quorum.yml")
+		return adviseRebuild()
 	}
 	const move = "sudo systemctl stop etcd && sudo mv --backup=numbered -T %[1]s/member %[1]s/member.damaged"
 	return advice.Say("to set the damaged data aside, which the quorum of the other members allows, ").
 		RunOn(m.me.Name, fmt.Sprintf(move, m.data)).Say("; then, to add the member again, ").Run("site.yml")
+}
+
+// adviseRebuild is the cure for damaged data where no quorum is left to copy from. It is the same on all members.
+func adviseRebuild() advice.Advice {
+	return advice.Say("if other members of etcd are only stopped, start them; otherwise, ").Run(rebuildstate.Playbook)
 }
 
 func (m *member) haveOthersQuorum(ctx context.Context, r modules.Reader) bool {
@@ -73,14 +79,45 @@ func (m *member) findDamage(ctx context.Context, r modules.Reader) []runner.Find
 	if cure == nil {
 		return nil
 	}
+	if cure.String() == adviseRebuild().String() {
+		return []runner.Finding{
+			m.findingOfLoss("etcd has no quorum, and its data is damaged").Explain("On %s it logged: %s", m.me.Name, logged),
+		}
+	}
 	f := runner.Finding{Code: fault.EtcdDataUnusable, Layer: runner.LayerEtcd, Kind: runner.FaultCause, Certain: true}
 	return []runner.Finding{f.Cure("etcd on "+m.me.Name+" does not start", cure).Explain("It logged: %s", logged)}
+}
+
+// findingOfLoss returns one fault of the whole cluster, whichever members report it. It explains why no Patroni works.
+func (m *member) findingOfLoss(what string) runner.Finding {
+	hosts := runner.Names(slices.Concat(m.view.Group(Name), m.view.Group("postgres")))
+	slices.Sort(hosts)
+	return runner.Finding{
+		Code: fault.EtcdNoQuorum, Layer: runner.LayerEtcd, Kind: runner.FaultDown, Broken: true, Certain: true,
+		Hosts: slices.Compact(hosts),
+	}.Cure(what, adviseRebuild())
+}
+
+// isLostEverywhere reports whether this host has been a member, and no other member responds. A host that has never
+// been one may belong to a new cluster.
+func (m *member) isLostEverywhere(ctx context.Context, r modules.Reader) bool {
+	if record, _ := founding.ReadRecord(ctx, r, m.view.Cluster); record.ClusterID == "" {
+		return false
+	}
+	return len(mergeMemberLists(founding.Gather(ctx, r.Get, m.view.Cluster, m.otherMembers()))) == 0
 }
 
 // showStatus is the service's status. For damaged data it gives the cure, instead of advising another start.
 func (r *Role) showStatus(ctx context.Context, o *runner.Observer) (runner.Status, error) {
 	m := newMember(r, o.View)
 	status, err := m.serviceSpec().Status(ctx, o)
+	if slices.ContainsFunc(status.Findings, func(f runner.Finding) bool { return f.Code == fault.DataMissing }) &&
+		m.isLostEverywhere(ctx, o) {
+		status.Faults, status.Causes, status.Findings = nil, nil, nil
+		status.AddFindings(m.findingOfLoss("etcd has no quorum, and its data is missing").
+			Explain("%s on %s has no data. If its disk is missing, mount it.", m.data, m.me.Name))
+		return status, err
+	}
 	i := slices.IndexFunc(status.Findings, func(f runner.Finding) bool { return f.Kind == runner.FaultDown })
 	if i < 0 {
 		return status, err
@@ -88,7 +125,27 @@ func (r *Role) showStatus(ctx context.Context, o *runner.Observer) (runner.Statu
 	if damage := m.findDamage(ctx, o); len(damage) > 0 {
 		down := status.Findings[i] // it explains the ports that the other members find closed
 		status.Faults, status.Causes, status.Findings = nil, nil, nil
+		if damage[0].Code == fault.EtcdNoQuorum { // that is the only fault, on every member
+			status.AddFindings(damage...)
+			return status, err
+		}
 		status.AddFindings(append(damage, down.With(down.What))...)
 	}
 	return status, err
+}
+
+// fatalMessage returns the fatal error with which etcd has just exited, or "" if there is none.
+func fatalMessage(ctx context.Context, r modules.Reader) string {
+	// systemd restarts a failed etcd after two seconds, so a recurring error is in the last ten seconds of the log.
+	message := ""
+	for _, line := range journald.Read(ctx, r, unit, time.Now().Add(-10*time.Second)) {
+		var entry struct{ Level, Msg, Error string }
+		if json.Unmarshal([]byte(line), &entry) != nil || entry.Level != "fatal" && entry.Level != "panic" {
+			continue
+		}
+		if message = entry.Msg; entry.Error != "" {
+			message += ": " + entry.Error
+		}
+	}
+	return message
 }

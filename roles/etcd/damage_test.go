@@ -18,7 +18,9 @@ func TestStatusOfAMemberThatExits(t *testing.T) {
 		"damaged": {logged: crc, want: "logged: failed to read WAL, cannot be repaired: walpb: crc mismatch: to set " +
 			"the damaged data aside, which the quorum of the other members allows, " +
 			"run `sudo systemctl stop etcd && sudo mv "},
-		"the last copy": {logged: crc, alone: true, want: "keep the damaged data"},
+		"the last copy": {logged: crc, alone: true, want: "otherwise, run `pgrun rebuild-etcd.yml`"},
+		"overwritten pages": {logged: `"msg":"assertion failed: Page expected to be: 2, but self identifies as 77"`,
+			alone: true, want: "etcd has no quorum, and its data is damaged"},
 		"a full disk": {logged: `"msg":"failed to save WAL","error":"no space left on device"`,
 			want: "logged: failed to save WAL: no space left on device: to start it, run `pgrun site.yml`"},
 		"of root": {logged: `"msg":"failed to open database","error":"open DATA/member/snap/db: permission denied"`,

@@ -9,6 +9,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/founding"
+	"github.com/pgrun/pgrun/roles/internal/procedure/rebuildetcd/rebuildstate"
 	"github.com/pgrun/pgrun/roles/internal/procedure/recoverquorum"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -75,7 +76,8 @@ func (r *Role) checkRecovery(ctx context.Context, t *runner.Target) error {
 			Because("%v. This member may restore the quorum, or have the most current data", err).
 			Next("run `sudo systemctl restart --no-block etcd` on %s", m.me.Name).
 			Next("run %s", recoverquorum.Command(t.View)).
-			Next("or, if it cannot start, stop it and move %s away first", m.data)
+			Next("or, if it cannot start, stop it and move %s away first", m.data).
+			Next("or, if no member of etcd can start, run %s", rebuildstate.Command())
 	}
 	r.recovery = &recovery{unlisted: m.findUnlisted(listed)}
 	if err := recoverquorum.RefuseVisible(ctx, t.Observer, r.recovery.unlisted...); err != nil {

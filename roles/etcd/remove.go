@@ -165,9 +165,10 @@ func (d *removal) remainingVoters() []string {
 }
 
 func (d *removal) transferStep() modules.Module {
-	return modules.Func{Name: "transfer etcd leadership", Find: func(context.Context, modules.Reader) (*modules.Change,
-		error) {
-		successor, ok := d.cluster.pickSuccessor(d.departing.ID)
+	return modules.Func{Name: "transfer etcd leadership", Find: func(ctx context.Context, r modules.Reader) (
+		*modules.Change, error,
+	) {
+		successor, ok := d.cluster.pickSuccessor(d.departing.ID, d.findPrimaryHost(ctx, r))
 		address, asked := d.clientAddress(d.departing)
 		if !ok || !asked {
 			return nil, nil

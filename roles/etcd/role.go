@@ -65,6 +65,7 @@ type Role struct {
 	BootstrapWithout []string `yaml:"bootstrap_without"`
 
 	recovery *recovery // kept between the plays of recover-quorum.yml; nil on a host without data
+	rebuild  *rebuild  // kept between the plays of rebuild-etcd.yml
 }
 
 // New returns the etcd role with its default settings.

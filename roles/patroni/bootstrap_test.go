@@ -100,7 +100,7 @@ func TestDataElsewherePreventsBootstrap(t *testing.T) {
 		_, err := c.Apply(t, "db1", "patroni", full, false)
 		requireRefusal(t, full, err, oldID, "newest data")
 		began := time.Now()
-		requireRefusal(t, empty, <-done, "db1", oldID, "newest data", "systemctl start patroni")
+		requireRefusal(t, empty, <-done, "db1", oldID, "newest data", "pgrun rebuild-etcd.yml")
 		if waited := time.Since(began); waited > time.Second {
 			t.Errorf("an announcement of this run was believed only after %s", waited)
 		}

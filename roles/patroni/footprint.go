@@ -8,6 +8,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/endpoints"
 	"github.com/pgrun/pgrun/roles/internal/logins"
 	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/procedure/rebuildetcd/rebuildstate"
 	"github.com/pgrun/pgrun/roles/internal/procedure/region"
 	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart"
 	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart/shutdown"
@@ -30,7 +31,7 @@ func (*Role) Footprints(ctx context.Context, o *runner.Observer, c runner.Claims
 			Next("set postgres.data_dir back to its previous value")
 	}
 	f := stopstart.Service(runner.StageDatabase, c.Units, conf.Path, logins.ServerCAPath, pgpassPath, disksDropIn,
-		conf.StopDropIn, conf.MemoryDropIn, hardening.ProfilePath, hardening.ACLPath)
+		conf.StopDropIn, conf.MemoryDropIn, hardening.ProfilePath, hardening.ACLPath, rebuildstate.BlockPath)
 	if text, _ := o.ReadFile(ctx, conf.Path, 0); strings.HasPrefix(string(text), conf.Written) {
 		f.Proof = conf.Path // a broken host may have lost either file
 	}

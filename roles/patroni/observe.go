@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/status/observed"
 	"github.com/pgrun/pgrun/internal/status/record"
+	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/status/failover"
@@ -82,6 +84,16 @@ func (r *Role) observeSilence(
 	ctx context.Context, o *runner.Observer, silence failover.Silence, status *runner.Status,
 ) {
 	logged := journald.Quote(ctx, o, conf.Unit, time.Now().Add(-hangWindow))
+	// Patroni opens its port only after it has read etcd.
+	if strings.Contains(logged, "Failed to get list of machines") && api.Of(o.View, o.Get).Health(ctx) != nil {
+		f := runner.Finding{
+			Code: fault.EtcdUnreachable, Object: o.Host.Name, Layer: runner.LayerEtcd, Kind: runner.FaultDown, Broken: true,
+			Hosts: append([]string{o.Host.Name}, runner.Names(o.Group("etcd"))...),
+		}
+		status.AddFindings(f.Cure("Patroni on "+o.Host.Name+" waits for etcd",
+			advice.Say("start the members of etcd that are down")).Explain("%s", journald.Capitalize(logged)))
+		return
+	}
 	cure := advice.Say("if this lasts, ").RunOn(o.Host.Name, "sudo systemctl restart patroni").
 		Say(fmt.Sprintf("; or, if a firewall blocks port %d, open it; list the rules with ", r.RestPort)).
 		CommandOn(o.Host.Name, "sudo nft list ruleset")

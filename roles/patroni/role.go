@@ -28,6 +28,8 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/procedure/maintenance"
 	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade"
 	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/upgradestate"
+	"github.com/pgrun/pgrun/roles/internal/procedure/rebuildetcd"
+	"github.com/pgrun/pgrun/roles/internal/procedure/rebuildetcd/rebuildstate"
 	"github.com/pgrun/pgrun/roles/internal/procedure/recoverquorum"
 	"github.com/pgrun/pgrun/roles/internal/procedure/region"
 	"github.com/pgrun/pgrun/roles/internal/procedure/region/regionstate"
@@ -184,6 +186,7 @@ type Role struct {
 	upgrade         majorupgrade.Run
 	change          region.Run
 	imported        imports.Run
+	rebuild         rebuildetcd.Run
 	admission       admission
 
 	// digests caches the result of sharedDigests for each postgres section. On the controller, hosts with identical
@@ -281,7 +284,7 @@ func (r *Role) resolveTiming() member.Timing {
 func (*Role) Procedures() []runner.Procedure {
 	return append(regionstate.Procedures(), []runner.Procedure{upgradestate.Procedure(), recoverquorum.Procedure(),
 		failover.Procedure(),
-		importstate.Procedure(), importstate.Switchover(), {
+		rebuildstate.Procedure(), importstate.Procedure(), importstate.Switchover(), {
 			Name: "switchover", Playbook: "switchover.yml", Scope: runner.OneCluster,
 			Steps: []runner.Step{{Role: Name, Action: "switchover"}},
 		}, {
@@ -304,10 +307,11 @@ func (r *Role) Actions() []runner.Action {
 		Member: work.Member, Strict: removals.Strict, LongestTransaction: r.LongestTransaction, Configure: r.rewriteConfig,
 		Slots: member.SortedNames(r.Slots), LoseSlots: work.LoseSlots, Run: &r.upgrade,
 	}
+	rebuild := rebuildetcd.Rebuild{Member: work.Member, Run: &r.rebuild}
 	return slices.Concat([]runner.Action{
 		{Name: "check", Unanimous: true, Do: r.runChecks},
 		{Name: "locales", Unanimous: true, Do: inOrder(r.ensureServerLocales, sortorder.Record)},
-		{Name: "status", Show: r.collectStatus},
+		{Name: "status", Show: rebuild.WithStatus(r.collectStatus)},
 		startup.Action(),
 		{Name: details.Action, Show: collectDetails},
 		{Name: observed.StatementsAction, Show: sessions.ShowStatements},
@@ -340,7 +344,8 @@ func (r *Role) Actions() []runner.Action {
 					Required: true, Valid: maintenance.ValidMember,
 				}, runner.OptionalConsent()},
 			},
-		}, requirePrimary(drills.Actions()), removals.Actions(), requirePrimary(upgrade.Actions()), r.asRegion().Actions(),
+		}, requirePrimary(drills.Actions()), removals.Actions(),
+		rebuild.Actions(), requirePrimary(upgrade.Actions()), r.asRegion().Actions(),
 		imports.Import{Work: work, OwnObjects: r.createOwnObjects, Run: &r.imported}.Actions())
 }
 

@@ -222,7 +222,7 @@ func (r *run) consultResponder(from string) responder {
 		known := []string{
 			consult.Routes, consult.Peers, consult.NoPrimary, consult.Versions, consult.Files, consult.Backups,
 			consult.Fitness, consult.BackupGauge, consult.Progress, consult.Limits, runner.ActionIdle,
-			consult.PooledClients, consult.TrustsCA, consult.Lockouts, consult.Holders,
+			consult.PooledClients, consult.TrustsCA, consult.Lockouts, consult.Holders, consult.MemberData,
 		}
 		if request.Slots == nil && !slices.Contains(known, action) {
 			return nil, protocolError("a request to run %.20q on other hosts", action)

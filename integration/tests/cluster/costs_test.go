@@ -121,7 +121,8 @@ func walkPlaybooks(t *testing.T, c *harness.Cluster) {
 	// These need another cluster, newer packages, a next CA or a fault before they have a plan. The labs of their own
 	// groups run them with a limit.
 	const unplanned = ` bundle clone import import-switchover import-undo major-upgrade major-upgrade-undo recover-quorum
-		failover region-failover region-rejoin region-switchover restore-undo rolling-upgrade rotate-ca system-upgrade`
+		failover region-failover region-rejoin region-switchover restore-undo rolling-upgrade rotate-ca system-upgrade
+		rebuild-etcd`
 	before := c.Invocations(t)
 	paths, err := filepath.Glob(harness.RepoPath(t, "playbooks", "*.yml"))
 	harness.Must(t, err)

@@ -3,9 +3,9 @@
 package members
 
 import (
-	"context"
-	"fmt"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -14,84 +14,201 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestLostEtcd deletes all of etcd's data, and one host's PostgreSQL data too. That host must not bootstrap an empty
-// cluster under the old name. After following the refusal's advice, it must be a replica of the old cluster.
+// TestLostEtcd loses all of etcd in several ways, and follows the advice. No acknowledged row may be lost.
 func TestLostEtcd(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "lostetcd", Ready: true, Hosts: []string{"db1", "db2", "db3"}})
 	c.Site(t).Want(t, 0)
 	c.AwaitMembers(t, time.Minute)
-	newest := c.Leader(t)
-	others := slices.DeleteFunc(c.Databases(), func(h *lab.Host) bool { return h.Name == newest.Name })
-	empty := others[0]
-	harness.SQL(t, newest, "create table kept as select 42 as n")
-	id := systemID(t, newest)
-
-	loseEtcd(t, c, append(others, newest))
-	harness.Exec(t, empty, "sh", "-c", "rm -r /var/lib/postgresql/*/*")
-
-	// One host with data is enough for a refusal, and which one is named is random.
-	r := c.Site(t).Want(t, harness.ExitRefused)
-	r.WantOutput(t, "this host holds no data, ").WantOutput(t, " does (system identifier "+id+")").WantOutput(t,
-		"systemctl start patroni")
-	for _, h := range c.Databases() {
-		if state := harness.Exec(t, h, "systemctl", "show", "--property=ActiveState", "--value",
-			"patroni.service"); state != "inactive" {
-			t.Errorf("Patroni on %s is %s", h.Name, state)
-		}
-	}
-	if t.Failed() {
-		return
-	}
-
-	harness.Exec(t, newest, "systemctl", "start", "patroni")
-	if leader := c.Leader(t); leader.Name != newest.Name {
-		t.Fatalf("the leader is %s, want %s", leader.Name, newest.Name)
-	}
-	awaitLeaderSettings(t, c, newest)
-	c.Site(t).Want(t, 0)
-	c.AwaitMembers(t, time.Minute)
-	for _, h := range c.Databases() {
-		if got := harness.SQL(t, h, "select n from kept"); got != "42" {
-			t.Errorf("%s has %q of the old data", h.Name, got)
-		}
-		if got := systemID(t, h); got != id {
-			t.Errorf("%s has the system identifier %s, not %s", h.Name, got, id)
-		}
-	}
-	if harness.SQL(t, empty, "select pg_is_in_recovery()") != "t" {
-		t.Errorf("%s is not a replica", empty.Name)
-	}
-	c.Site(t).WantUnchanged(t, len(c.Hosts))
+	l := &lostEtcdLab{Cluster: c, system: systemID(t, c.Leader(t))}
+	harness.SQL(t, c.Leader(t), "create table kept (n int)")
+	l.run(t, harness.ExitRefused, rebuildEtcd()...).WantOutput(t, "needs no rebuild")
+	_ = t.Run("Damaged", l.damageEtcd) && t.Run("Deleted", l.deleteEtcd) && t.Run("LostHost", l.loseEtcdAndLeader)
 }
 
-// awaitLeaderSettings waits until a new leader has written its settings to etcd, one HA loop after its promotion. Until
-// then, Patroni responds to requests for them with 502.
-func awaitLeaderSettings(t *testing.T, c *harness.Cluster, leader *lab.Host) {
-	t.Helper()
-	harness.Eventually(t, time.Minute, func(ctx context.Context) error {
-		out, err := leader.Exec(ctx, "runuser", "-u", "postgres", "--", "patronictl", "-c", "/etc/patroni/config.yml",
-			"show-config")
-		if err == nil && !strings.Contains(out, "ttl:") {
-			err = fmt.Errorf("settings: %q", out)
+type lostEtcdLab struct {
+	*harness.Cluster
+	system string
+	rows   int // acknowledged
+}
+
+func rebuildEtcd(args ...string) []string {
+	return append([]string{"rebuild-etcd.yml", "-e", "consent=test-lostetcd"}, args...)
+}
+
+// damageEtcd cuts the power of all hosts, which damages etcd. Only a replica that lacks commits has its Patroni running
+// afterwards, so it would win the race for an empty etcd. pg_control shows the same checkpoint on all members.
+func (l *lostEtcdLab) damageEtcd(t *testing.T) {
+	leader, replicas := l.findRoles(t)
+	behind, other := replicas[0], replicas[1]
+	harness.SQL(t, leader, "checkpoint")
+	harness.Exec(t, behind, "systemctl", "stop", "patroni")
+	l.insertRows(t, leader)
+	for _, h := range []*lab.Host{behind, other, leader} {
+		harness.Exec(t, h, "sh", "-c", "systemctl stop etcd && "+
+			"dd if=/dev/urandom of=$(ls /var/lib/etcd/*/member/snap/db) bs=4096 seek=2 count=20 conv=notrunc")
+	}
+	for _, h := range []*lab.Host{leader, other, behind} {
+		harness.Must(t, h.Kill(t.Context()))
+	}
+	for _, h := range l.Hosts {
+		harness.Must(t, l.Start(t.Context(), h))
+	}
+	status := harness.Run(t, "status", "-i", l.Inventory())
+	t.Logf("status:\n%s", status.Stdout)
+	codes := regexp.MustCompile(`(?m)  \[[a-z-]+\]$`).FindAllString(status.Stdout, -1)
+	if len(codes) != 1 || !status.Mentions("its data is damaged") || !status.Mentions("pgrun rebuild-etcd.yml") {
+		t.Errorf("status has the faults %q, want only the damage with its cure", codes)
+	}
+	harness.Exec(t, leader, "systemctl", "stop", "patroni")
+	harness.Exec(t, other, "systemctl", "stop", "patroni")
+	l.run(t, harness.ExitWouldChange, "rebuild-etcd.yml", "--check").WantOutput(t, "all members stop")
+
+	// A reboot while etcd is empty.
+	killer := harness.Killer{Hit: map[string]bool{}, Plays: []string{"read the end of each member's WAL"}}
+	if r, at := killer.Run(t, true, append(rebuildEtcd(), "-i", l.Inventory())...); at == "" {
+		t.Fatalf("the run was not killed:\n%s", harness.Tail(r.Stdout+r.Stderr, 4000))
+	}
+	harness.Must(t, behind.Kill(t.Context()))
+	harness.Must(t, l.Start(t.Context(), behind))
+	if _, err := behind.Exec(t.Context(), "systemctl", "start", "patroni"); err == nil {
+		t.Errorf("Patroni on %s starts during the rebuild", behind.Name)
+	}
+	l.AwaitUnlocked(t)
+	status = harness.Run(t, "status", "-i", l.Inventory())
+	t.Logf("status:\n%s", status.Stdout)
+	status.WantOutput(t, "the rebuild of etcd has not finished")
+	l.run(t, harness.ExitRefused, "site.yml").WantOutput(t, "pgrun rebuild-etcd.yml")
+
+	l.run(t, 0, rebuildEtcd()...).WantOutput(t, leader.Name+" is the leader, since it had the newest WAL")
+	l.checkRows(t, l.Hosts...)
+	harness.Exec(t, leader, "sh", "-c", "test -s /var/lib/etcd/*/member.removed-*/snap/db")
+}
+
+// deleteEtcd deletes etcd's data and pgrun's records of it under running Patronis, and one replica's data too. That
+// host must not bootstrap an empty cluster under the old name.
+func (l *lostEtcdLab) deleteEtcd(t *testing.T) {
+	leader, replicas := l.findRoles(t)
+	l.insertRows(t, leader)
+	for _, h := range l.Hosts {
+		harness.Exec(t, h, "sh", "-c", "systemctl stop etcd && rm -r /var/lib/etcd/* /var/lib/pgrun/etcd-*.json")
+	}
+	harness.Exec(t, replicas[0], "sh", "-c", "systemctl stop patroni && rm -r /var/lib/postgresql/*/*")
+	l.run(t, harness.ExitRefused, "site.yml").WantOutput(t, "no member of etcd has data, but PostgreSQL on").
+		WantOutput(t, "pgrun rebuild-etcd.yml")
+	l.run(t, 0, rebuildEtcd()...)
+	l.checkRows(t, l.Hosts...)
+	l.Site(t).Want(t, 0)
+	l.Site(t).WantUnchanged(t, len(l.Hosts))
+}
+
+// loseEtcdAndLeader makes a replica the leader, which must be the one that has confirmed the last commits.
+func (l *lostEtcdLab) loseEtcdAndLeader(t *testing.T) {
+	leader, replicas := l.findRoles(t)
+	harness.Exec(t, replicas[0], "systemctl", "stop", "patroni")
+	harness.SQL(t, replicas[1], "select pg_wal_replay_pause()") // it has the commits only in pg_wal
+	l.insertRows(t, leader)
+	for _, h := range replicas {
+		harness.Exec(t, h, "sh", "-c", "systemctl stop etcd && rm -r /var/lib/etcd/*")
+	}
+	harness.Must(t, leader.Kill(t.Context()))
+	without := "without=" + leader.Name
+	l.run(t, harness.ExitRefused, rebuildEtcd()...).WantOutput(t, without)
+	l.run(t, 0, rebuildEtcd("-e", without)...).WantOutput(t, replicas[1].Name+" is the leader, since it had the newest")
+	l.checkRows(t, replicas...)
+
+	// The host comes back with the old etcd, and as a primary on the old timeline.
+	harness.Must(t, l.Start(t.Context(), leader))
+	l.insertRows(t, replicas[1])
+	harness.Exec(t, leader, "sh", "-c", "systemctl stop etcd && mv /var/lib/etcd/*/member /var/lib/pgrun/etcd-*.json /root")
+	l.run(t, 0, "site.yml")
+	l.checkRows(t, l.Hosts...)
+}
+
+// TestLostEtcdHost has etcd on a host of its own, which cannot see the databases' disks. pg_wal is a link.
+func TestLostEtcdHost(t *testing.T) {
+	t.Parallel()
+	c := harness.StartLab(t, lab.Config{Name: "etcdhost", Ready: true, Hosts: []string{"db1", "db2", "vote1", "vote2"}})
+	inventory := func(etcd string) string {
+		text, _, _ := strings.Cut(quorumInventory(etcd, "db1 db2"), "    balancers:")
+		return strings.NewReplacer("name: orders", "name: test-lostetcd",
+			"      roles:", "      wal_dir: /var/lib/pgwal\n      roles:").Replace(text)
+	}
+	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), inventory("vote1")))
+	c.Site(t).Want(t, 0)
+	l := &lostEtcdLab{Cluster: c, system: systemID(t, c.Leader(t))}
+	harness.SQL(t, c.Leader(t), "create table kept (n int)")
+	l.insertRows(t, c.Leader(t))
+
+	// After their reboot, the Patronis wait for etcd with their ports closed.
+	harness.Must(t, c.Host("vote1").Kill(t.Context()))
+	for _, h := range c.Databases() {
+		harness.Must(t, h.Kill(t.Context()))
+		harness.Must(t, c.Start(t.Context(), h))
+	}
+	harness.WriteFile(t, c.Inventory(), c.Here(inventory("vote2")))
+	l.run(t, harness.ExitRefused, rebuildEtcd()...).WantOutput(t, "etcd is not installed on vote2")
+	l.run(t, harness.ExitRefused, "site.yml").WantOutput(t, "no member of etcd has data, but PostgreSQL on db")
+	killer := harness.Killer{Hit: map[string]bool{}}
+	for isKilled := true; isKilled; {
+		r, at := killer.Run(t, true, append(rebuildEtcd(), "-i", c.Inventory())...)
+		t.Logf("killed at %q", at)
+		// The last kill may come when all is done.
+		if isKilled = at != ""; !isKilled && !r.Mentions("needs no rebuild") {
+			r.Want(t, 0)
 		}
-		return err
-	})
+		c.AwaitUnlocked(t)
+	}
+	l.checkRows(t, c.Databases()...)
+	l.run(t, 0, "site.yml")
+
+	// The etcd of a stopped cluster is lost.
+	l.insertRows(t, c.Leader(t))
+	l.run(t, 0, "stop.yml", "-e", "consent=test-lostetcd")
+	harness.Exec(t, c.Host("vote2"), "sh", "-c", "rm -r /var/lib/etcd/*/member")
+	failed := harness.Run(t, "start.yml", "-i", c.Inventory())
+	t.Logf("start.yml: exit %d\n%s", failed.Code, failed.Stdout)
+	failed.WantOutput(t, "pgrun rebuild-etcd.yml")
+	l.run(t, 0, rebuildEtcd()...)
+	l.run(t, 0, "start.yml")
+	l.checkRows(t, c.Databases()...)
+	l.run(t, 0, "status")
+}
+
+func (l *lostEtcdLab) run(t *testing.T, code int, args ...string) harness.Result {
+	t.Helper()
+	r := harness.Run(t, append(args, "-i", l.Inventory())...)
+	t.Logf("%s: exit %d after %.0f s\n%s", args, r.Code, r.Took.Seconds(), harness.Tail(r.Stdout+r.Stderr, 7000))
+	return r.Want(t, code)
+}
+
+func (l *lostEtcdLab) findRoles(t *testing.T) (leader *lab.Host, replicas []*lab.Host) {
+	t.Helper()
+	l.AwaitMembers(t, time.Minute)
+	leader = l.Leader(t)
+	harness.AwaitAnswer(t, leader, "postgres", "select count(*) from pg_stat_replication where sync_state = 'quorum'", "2")
+	return leader, slices.DeleteFunc(l.Databases(), func(h *lab.Host) bool { return h.Name == leader.Name })
+}
+
+func (l *lostEtcdLab) insertRows(t *testing.T, leader *lab.Host) {
+	t.Helper()
+	const rows = 95
+	harness.SQL(t, leader, strings.Repeat("begin; insert into kept values (1); commit;", rows))
+	l.rows += rows
+}
+
+func (l *lostEtcdLab) checkRows(t *testing.T, hosts ...*lab.Host) {
+	t.Helper()
+	for _, h := range hosts {
+		harness.AwaitAnswer(t, h, "postgres", "select count(*) from kept", strconv.Itoa(l.rows))
+		if got := systemID(t, h); got != l.system {
+			t.Errorf("%s has the system identifier %s, not %s", h.Name, got, l.system)
+		}
+	}
+	t.Logf("measured: %d members have all %d acknowledged rows", len(hosts), l.rows)
 }
 
 func systemID(t *testing.T, h *lab.Host) string {
 	t.Helper()
 	return harness.SQL(t, h, "select system_identifier from pg_control_system()")
-}
-
-// loseEtcd stops Patroni in this order, and wipes etcd's data and pgrun's record of it.
-func loseEtcd(t *testing.T, c *harness.Cluster, order []*lab.Host) {
-	t.Helper()
-	for _, h := range order {
-		harness.Exec(t, h, "systemctl", "stop", "patroni")
-	}
-	for _, h := range order {
-		harness.Exec(t, h, "systemctl", "stop", "etcd")
-		harness.Exec(t, h, "sh", "-c", "rm -r /var/lib/etcd/* /var/lib/pgrun/etcd-*.json")
-	}
 }

@@ -40,6 +40,7 @@ func Of(playbook string) (keys Keys, isListed bool) {
 		"failover.yml":        {},
 		"pause.yml":           {restAPI},
 		"reboot.yml":          {restAPI, superuser, statistics},
+		"rebuild-etcd.yml":    {},
 		"reconnect.yml":       {},
 		"recover-quorum.yml":  {restAPI, statistics},
 		"region-failover.yml": {"patroni", "postgres.roles", pooler, statistics},

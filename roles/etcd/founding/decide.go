@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/procedure/rebuildetcd/rebuildstate"
 	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -33,6 +34,8 @@ type Question struct {
 	// Record is the cluster ID in this host's membership record, which is stored at RecordPath.
 	Record     string
 	RecordPath string
+	// Databases are hosts whose Patroni has data of this cluster, as far as this host knows.
+	Databases []string
 
 	evidence map[string]Evidence
 	timedOut bool // refuse instead of waiting any longer
@@ -128,6 +131,8 @@ func (q Question) formingCluster() (Decision, bool) {
 		}
 		cluster, err := InitialClusterOf(e.Listed, q.Members)
 		switch {
+		case len(q.Databases) > 0:
+			return refuseDatabases(q.Databases[0]), true
 		case q.Record != "":
 			return q.refuseRecord(q.Me.Name, q.Record), true
 		case err != nil:
@@ -187,6 +192,14 @@ func (q Question) listBlockers() []string {
 
 // bootstrapNew decides whether to bootstrap a new cluster. No other function may permit that.
 func (q Question) bootstrapNew() Decision {
+	if len(q.Databases) > 0 {
+		return refuseDatabases(q.Databases[0])
+	}
+	for _, m := range q.otherMembers() {
+		if q.evidence[m.Name].announcement.KnowsDatabase {
+			return refuseDatabases("another host")
+		}
+	}
 	if q.Record != "" {
 		return q.refuseRecord(q.Me.Name, q.Record)
 	}
@@ -203,7 +216,14 @@ func (q Question) refuseRecord(host, id string) Decision {
 	return refusalDecision(runner.Refusing("%s was a member of etcd cluster %s, but its data is gone", host, id).
 		Because("a new cluster would lose track of the PostgreSQL leader").
 		Next("bring back the members that have the data, or restore a snapshot").
-		Next("or, if the old cluster is permanently gone, remove %s on every host that has it", q.RecordPath))
+		Next("or, if the old cluster is permanently gone, run %s", rebuildstate.Command()))
+}
+
+func refuseDatabases(host string) Decision {
+	return refusalDecision(runner.Refusing("no member of etcd has data, but PostgreSQL on %s has", host).
+		Because("with an empty etcd, the member that starts first would become the leader, even if it lacks commits").
+		Next("if a disk of etcd is missing, mount it, and run this again").
+		Next("or, to rebuild etcd and start the member with the newest data first, run %s", rebuildstate.Command()))
 }
 
 func refusalDecision(r *runner.Refusal) Decision {

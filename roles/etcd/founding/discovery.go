@@ -79,7 +79,7 @@ func (d *discovery) run(ctx context.Context, h modules.Host) error {
 			return err
 		}
 	}
-	if d.decision.Verdict == Found || d.decision.Verdict == refuse && d.Record != "" {
+	if d.decision.Verdict == Found || d.decision.Verdict == refuse && (d.Record != "" || len(d.Databases) > 0) {
 		return d.keepAnnouncing(ctx, h)
 	}
 	return nil
@@ -106,6 +106,7 @@ func (d *discovery) announcementJSON() []byte {
 	defer d.lock.Unlock()
 	text, err := json.Marshal(announcement{
 		Cluster: d.cluster, Host: d.Me.Name, Founders: InitialCluster(d.initialMembers()), Record: d.Record, Seen: d.seen,
+		KnowsDatabase: len(d.Databases) > 0,
 	})
 	if err != nil {
 		panic(err) // strings always marshal

@@ -81,6 +81,8 @@ type announcement struct {
 	Founders string   `json:"founders"`         // the initial-cluster that it would bootstrap
 	Record   string   `json:"marker,omitempty"` // the ID of the cluster that it was a member of
 	Seen     []string `json:"seen"`             // the members that it has seen to hold no data of another cluster
+	// KnowsDatabase is set if the host knows of a Patroni that has data of this cluster.
+	KnowsDatabase bool `json:"database,omitempty"`
 }
 
 // Gather queries other members concurrently and returns their states by member name.

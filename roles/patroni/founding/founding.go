@@ -13,6 +13,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/procedure/rebuildetcd/rebuildstate"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -28,6 +29,9 @@ type Guard struct {
 // RefuseForeignData refuses if the system identifier of the data directory differs from the one in etcd. Patroni would
 // not start in that case, and pgrun deletes neither the data nor the key.
 func (g Guard) RefuseForeignData(ctx context.Context, t *runner.Target, paths postgres.Paths) error {
+	if err := g.refuseRebuild(ctx, t); err != nil {
+		return err
+	}
 	var here, there string
 	var made bool
 	known, err := t.Known(ctx, "the data's system identifier", func(ctx context.Context) (err error) {
@@ -59,6 +63,19 @@ func (g Guard) RefuseForeignData(ctx context.Context, t *runner.Target, paths po
 	return nil
 }
 
+// refuseRebuild refuses while rebuild-etcd.yml keeps Patroni stopped. It unblocks a host that the rebuild has finished
+// without.
+func (g Guard) refuseRebuild(ctx context.Context, t *runner.Target) error {
+	isBlocked, err := rebuildstate.IsBlocked(ctx, t)
+	if !isBlocked {
+		return err
+	}
+	if !rebuildstate.IsIntact(ctx, api.Of(t.View, t.Get), t.View, g.Namespace+"/"+t.Cluster+"/") {
+		return rebuildstate.RefuseUnfinished()
+	}
+	return t.Ensure(ctx, conf.WithDaemonReload(rebuildstate.BlockFile(false)))
+}
+
 // refuseUnknownData refuses to start Patroni if this host has data but etcd has no cluster: the first member to start
 // would become the leader, and its data may not be the newest. It does not apply if Patroni is already running.
 func (g Guard) refuseUnknownData(ctx context.Context, t *runner.Target, here string, beingMade bool, paths postgres.Paths) error {
@@ -70,10 +87,8 @@ func (g Guard) refuseUnknownData(ctx context.Context, t *runner.Target, here str
 		return runner.Refusing("%s holds data (system identifier %s) that etcd does not know", paths.Data, here).
 			Because("the cluster %s is being bootstrapped on another host, or its bootstrap was interrupted", t.Cluster).
 			Next("if this data is not needed, move it away and run again").
-			Next("or, if it is the cluster's data, stop Patroni on the other hosts, and run "+
-				"`sudo systemctl start patroni` on %s",
-				t.Host.Name).
-			Next("then check that this host becomes the leader, and run again")
+			Next("or, if it is the cluster's data, stop Patroni on the other hosts, move their data away, and run %s",
+				rebuildstate.Command())
 	}
 	if !t.Check && len(t.Group("postgres")) > 1 {
 		if err := t.Ensure(ctx, g.announceData(here, t.View)); err != nil {
@@ -87,9 +102,8 @@ func (g Guard) refuseUnknownData(ctx context.Context, t *runner.Target, here str
 // adviseLostEtcd adds advice for the case that a host holds data but etcd has no record of the cluster. The where
 // argument is inserted after "move it away" to say which hosts are meant.
 func adviseLostEtcd(r *runner.Refusal, where string) error {
-	return r.Next("if etcd's data was lost, log in to the host with the newest data, and run "+
-		"`sudo systemctl start patroni`").
-		Next("then check that it becomes the leader, and run again").
+	return r.Next("if etcd's data was lost, to start the member with the newest data first, run %s",
+		rebuildstate.Command()).
 		Next("or, if this data is not needed, move it away%s and run again", where)
 }
 

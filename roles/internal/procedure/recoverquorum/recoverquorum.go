@@ -13,6 +13,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/procedure/rebuildetcd/rebuildstate"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -104,9 +105,9 @@ func Unreached(o *runner.Observer) (missing []Member) {
 // connectTimeout lets TCP repeat a lost SYN twice.
 const connectTimeout = 4 * time.Second
 
-// listOpenPorts returns "NAME at ADDRESS:PORT" for each port that accepts a connection. It only connects, so that a
+// ListOpenPorts returns "NAME at ADDRESS:PORT" for each port that accepts a connection. It only connects, so that a
 // service that hangs or rejects this host's certificate is found too.
-func listOpenPorts(ctx context.Context, r modules.Reader, members []Member) (open []string) {
+func ListOpenPorts(ctx context.Context, r modules.Reader, members []Member) (open []string) {
 	var (
 		lock  sync.Mutex
 		group sync.WaitGroup
@@ -136,7 +137,7 @@ func RefuseVisible(ctx context.Context, o *runner.Observer, unlisted ...Member) 
 		return runner.Refusing("recover-quorum.yml takes neither --tags nor --skip-tags").
 			Because("every survivor must check that the missing members are gone").Next("run %s", Command(o.View))
 	}
-	open := listOpenPorts(ctx, o, append(Unreached(o), unlisted...))
+	open := ListOpenPorts(ctx, o, append(Unreached(o), unlisted...))
 	if len(open) == 0 {
 		return context.Cause(ctx)
 	}
@@ -152,12 +153,13 @@ func RefuseWithoutEtcd(ctx context.Context, o *runner.Observer) error {
 	for _, p := range Reached(o, "etcd") {
 		hosts = append(hosts, Member{p.Name, p.Address, Ports(o.View, "etcd")})
 	}
-	if len(listOpenPorts(ctx, o, hosts)) > 0 {
+	if len(ListOpenPorts(ctx, o, hosts)) > 0 {
 		return nil
 	}
 	return runner.Refusing("no surviving etcd member responds to %s", o.Host.Name).
 		Because("force-new-cluster needs the data of one member").
-		Next("if all of etcd's data is lost, replace the lost hosts in the inventory, and run `pgrun site.yml`")
+		Next("if all of etcd's data is lost or damaged, run %s", rebuildstate.Command()).
+		Next("or, if all of its hosts are lost, first replace them in the inventory, and run `pgrun site.yml`")
 }
 
 // WitnessAction returns the check of a host that is not a member but sends clients to the members.

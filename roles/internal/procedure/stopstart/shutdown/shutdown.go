@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/procedure/imports/importstate"
+	"github.com/pgrun/pgrun/roles/internal/procedure/rebuildetcd/rebuildstate"
 	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -57,7 +58,8 @@ func (s steps) readPause(ctx context.Context, r modules.Reader, v *runner.View) 
 		return state, err
 	}
 	if !found {
-		return state, runner.Refusing("etcd has no record of the cluster %s", v.Cluster).Next("run `pgrun site.yml`")
+		return state, runner.Refusing("etcd has no record of the cluster %s", v.Cluster).
+			Next("run %s", rebuildstate.Command()).Next("then run `pgrun start.yml`")
 	}
 	err = json.Unmarshal(kv.Value, &state)
 	return state, err

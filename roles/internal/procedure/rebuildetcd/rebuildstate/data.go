@@ -1,0 +1,40 @@
+package rebuildstate
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+
+	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// IsMemberWithData reports whether this host has a Patroni of the cluster, and data with which that Patroni would race
+// for the leader key of an empty etcd.
+func IsMemberWithData(ctx context.Context, r modules.Reader, cluster string) (bool, error) {
+	own, err := conf.Read(ctx, r)
+	switch {
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, conf.ErrMalformed): // Patroni cannot start
+		return false, nil
+	case err != nil:
+		return false, err
+	case own.Scope != cluster || own.PostgreSQL.DataDir == "":
+		return false, nil
+	}
+	return postgres.HoldsData(ctx, r, own.PostgreSQL.DataDir)
+}
+
+// MemberDataAction returns the action with which a database host reports IsMemberWithData to the hosts of etcd.
+func MemberDataAction() runner.Action {
+	show := func(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
+		hasData, err := IsMemberWithData(ctx, o, o.Cluster)
+		if hasData {
+			status.Facts = []runner.Fact{{Name: consult.MemberData, Value: "yes"}}
+		}
+		return status, err
+	}
+	return runner.Action{Name: consult.MemberData, Show: show}
+}
