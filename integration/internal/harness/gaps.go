@@ -11,6 +11,14 @@ const (
 	FailoverGapWithEtcd = 5 * time.Second  // added if the same host was also the etcd leader
 )
 
+// Budgets for the write gap when the watch releases the leader key.
+const (
+	LostFast      = 5 * time.Second // the leader's host is killed, frozen or cut off, with rto: fast
+	LostNormEarly = 8 * time.Second // the same with rto: norm
+	CrashGap      = 4 * time.Second
+	HangGap       = 45 * time.Second // its disk or its postmaster hangs, or its port is blocked
+)
+
 // UndisturbedGap is the budget for the write gap when no service that clients use restarts. The gap is half a second on
 // an idle machine, and twice that on a busy one. No write may fail in that case.
 const UndisturbedGap = time.Second

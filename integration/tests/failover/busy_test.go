@@ -1,0 +1,56 @@
+//go:build integration
+
+package failover
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/pgrun/pgrun/integration/internal/harness"
+	"github.com/pgrun/pgrun/integration/lab"
+)
+
+// TestBusyLeaderStays loads the leader's CPU and disk, takes backups, and cuts it off for a second now and then. It uses
+// rto: fast, whose limit is the shortest.
+func TestBusyLeaderStays(t *testing.T) {
+	duration, err := time.ParseDuration(cmp.Or(os.Getenv("PGRUN_FAILOVER_LOAD"), "5m"))
+	harness.Must(t, err)
+	c := &cluster{Cluster: harness.StartLab(t, lab.Config{
+		Name: "busy", Ready: true, Hosts: []string{"db1", "db2", "db3", "backup1"},
+	})}
+	harness.WriteFile(t, c.Inventory(), string(harness.ReadFile(t, c.Inventory()))+"    backup: {hosts: {backup1: {}}}\n")
+	c.RewriteInventory(t, "    apt_repo:", "    pgbackrest: {cipher_pass: !file secrets/app, keep_full: 1}\n"+
+		"    pki: {ca_certificate: !file ca.crt, ca_key: !file secrets/ca.key}\n    apt_repo:")
+	c.Site(t).Want(t, 0)
+	leader, _ := c.settle(t)
+	timeline := harness.SQL(t, leader, "select substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)")
+	shell(t, leader, "runuser -u postgres -- pgbench --quiet --initialize --scale=10 app")
+	for name, load := range map[string]string{
+		"pgbench": "while :; do runuser -u postgres -- pgbench --no-vacuum --client=8 --rate=200 --time=60 app; done",
+		"cpu":     "while :; do :; done",
+		"disk":    "while :; do dd if=/dev/zero of=/var/lib/postgresql/load bs=1M count=512 conv=fsync; sleep 2; done",
+	} {
+		harness.Exec(t, leader, "systemd-run", "--quiet", "--unit=load-"+name,
+			fmt.Sprintf("--property=RuntimeMaxSec=%.0f", duration.Seconds()), "sh", "-c", load)
+	}
+	backups, cuts := 0, 0
+	for end := time.Now().Add(duration); time.Now().Before(end); backups++ {
+		c.run(t, "backup.yml", "-e", "type=full").Want(t, 0)
+		for range 4 {
+			heal := filter(t, leader, "INPUT", "!", "-i", "lo", "-j", "DROP")
+			hold(t, time.Second)
+			heal()
+			hold(t, 30*time.Second)
+			cuts++
+		}
+		load, _ := os.ReadFile("/proc/loadavg")
+		t.Logf("%d backups, %d cuts, load %s", backups+1, cuts, load)
+	}
+	if now := c.Leader(t); now != leader ||
+		harness.SQL(t, leader, "select substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)") != timeline {
+		t.Errorf("the leader changed from %s on timeline %s to %s", leader.Name, timeline, now.Name)
+	}
+}
