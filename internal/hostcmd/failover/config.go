@@ -38,6 +38,7 @@ type config struct {
 			SocketDir string `yaml:"unix_socket_directories"`
 		}
 	}
+	Tags     struct{ ReplicateFrom string }
 	Watchdog struct{ Mode, Device, Identity string }
 }
 

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -72,19 +74,16 @@ const changesReplication = `SELECT EXISTS (SELECT FROM pg_settings s
   WHERE name IN ('synchronous_standby_names', 'primary_conninfo') AND setting <> coalesce(
     (SELECT setting FROM pg_file_settings f WHERE f.name = s.name ORDER BY seqno DESC LIMIT 1), ''))`
 
-// checkReload returns the exit code of may-reload. While etcd does not respond, it allows what leaves replication
-// alone: renewing expired certificates must not need etcd.
+// checkReload returns the exit code of may-reload. It allows what leaves replication alone, whatever etcd says: renewing
+// expired certificates must not need etcd.
 func (m *member) checkReload(ctx context.Context, timeout time.Duration) (int, error) {
 	for end := time.Now().Add(timeout); ; {
 		code, err := m.judgeReload(ctx)
-		if code != exitUndecided {
-			return code, err
-		}
-		querying, cancel := context.WithTimeout(ctx, requestTimeout)
-		row, _ := m.queryLocal(querying, changesReplication)
-		cancel()
-		if len(row) > 0 && row[0] == "f" {
+		if code == 0 || m.keepsReplication(ctx) {
 			return 0, nil
+		}
+		if code == exitRefused {
+			return code, err
 		}
 		if time.Now().After(end) || modules.Pause(ctx, 250*time.Millisecond) != nil {
 			return exitUndecided, fmt.Errorf("pgrun: the reload of PostgreSQL is postponed: %w", err)
@@ -92,23 +91,50 @@ func (m *member) checkReload(ctx context.Context, timeout time.Duration) (int, e
 	}
 }
 
+func (m *member) keepsReplication(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	row, err := m.queryLocal(ctx, changesReplication)
+	return err == nil && row[0] == "f"
+}
+
 func (m *member) judgeReload(ctx context.Context) (int, error) {
 	c, err := m.readCluster(ctx)
 	if err != nil {
 		return exitUndecided, err
 	}
-	isSuperseded, err := m.isSuperseded(ctx, c)
-	if err != nil {
+	if !c.settings.isAutomatic() {
+		return 0, nil
+	}
+	switch isSuperseded, err := m.isSuperseded(ctx, c); {
+	case err != nil:
 		return exitUndecided, err
-	}
-	if isSuperseded {
+	case isSuperseded:
 		return exitRefused, m.fence(ctx, c)
-	}
-	holder := c.members[c.holder]
-	if c.holder != m.Name && c.settings.isAutomatic() && isPrimaryRole(holder.Role) &&
-		c.Term.Supersedes(c.holder, holder.Timeline) {
-		return exitRefused, fmt.Errorf("pgrun: not following %s: the promotion of %s has ended its timeline", c.holder,
-			c.Term.Leader)
+	case m.hasStandbySignal():
+		if !m.mayFollow(c) {
+			return exitRefused, errors.New("pgrun: not reloading: primary_conninfo names a member that is not the leader")
+		}
+	case c.Term.Leader == m.Name && c.TrustedSync().Leader != c.Sync.Leader:
+		// A candidate has emptied /sync, and was not promoted. Patroni now drops the voters without recording that.
+		if isWritten, err := m.write(ctx, c, m.appendSync(nil, c.TrustedSync())...); !isWritten {
+			return exitUndecided, errors.Join(errors.New("/sync is not yet written"), err)
+		}
 	}
 	return 0, nil
+}
+
+// mayFollow reports whether this replica may stream from the server in the configuration that is about to be loaded.
+// Its Patroni may have chosen that server from a stale cache, after a proof has counted the replica.
+func (m *member) mayFollow(c *cluster) bool {
+	text, _ := os.ReadFile(m.PostgreSQL.DataDir + "/postgresql.conf") // the reload would fail too
+	_, rest, _ := strings.Cut(string(text), "\nprimary_conninfo = '")
+	conninfo, _, _ := strings.Cut(rest, "'\n")
+	if conninfo == "" || c.holder == m.Name {
+		return true
+	}
+	return slices.ContainsFunc([]string{c.holder, m.Tags.ReplicateFrom}, func(name string) bool {
+		key := c.members[name]
+		return namesServer(conninfo, key.address()) && (!isPrimaryRole(key.Role) || !c.Term.Supersedes(name, key.Timeline))
+	})
 }

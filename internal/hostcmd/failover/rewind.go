@@ -45,6 +45,9 @@ func (m *member) prepareRewind(ctx context.Context) (int, error) {
 	if err != nil || d.fork.Timeline == 0 {
 		return 0, err
 	}
+	if c.Term.Supersedes(c.holder, source.Timeline) {
+		return exitRefused, fmt.Errorf("pgrun: not rewinding: the promotion of %s has replaced %s", c.Term.Leader, c.holder)
+	}
 	directory := fmt.Sprintf("%s%s/timeline-%d-from-%s", m.PostgreSQL.DataDir, DiscardedSuffix, d.own.Timeline,
 		strings.ReplaceAll(d.fork.End.String(), "/", "-"))
 	if err := os.MkdirAll(directory, 0o700); err != nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -33,9 +34,14 @@ func readProcess(pid int) (procfs.Stat, bool) {
 
 func (m *member) standbySignal() string { return m.PostgreSQL.DataDir + "/standby.signal" }
 
+func (m *member) hasStandbySignal() bool {
+	_, err := os.Stat(m.standbySignal())
+	return err == nil
+}
+
 // readPrimaryTimeline returns 0 unless the data directory is that of a primary that runs or has crashed.
 func (m *member) readPrimaryTimeline(ctx context.Context) (int, error) {
-	if _, err := os.Stat(m.standbySignal()); err == nil {
+	if m.hasStandbySignal() {
 		return 0, nil
 	}
 	control, err := m.readControl(ctx)
@@ -107,21 +113,13 @@ const readReceiver = `SELECT current_setting('primary_conninfo'), pg_last_wal_re
 // primary_conninfo, but the WAL receiver changes only when replay next reads a file. So a replay that lags or hangs
 // would hold up the proof, if this did not end the receiver.
 func (m *member) leaveFor(ctx context.Context, address string) (bool, error) {
-	host, port, err := splitAddress(address)
-	if err != nil {
-		return false, err
-	}
-	isTarget := func(conninfo string) bool {
-		words := " " + conninfo + " "
-		return strings.Contains(words, " host="+host+" ") && strings.Contains(words, fmt.Sprintf(" port=%d ", port))
-	}
 	for range 2 {
 		row, err := m.queryLocal(ctx, readReceiver)
-		if err != nil || !isTarget(row[0]) || row[1] == "" {
+		if err != nil || !namesServer(row[0], address) || row[1] == "" {
 			return false, err
 		}
 		receiver, _ := strconv.Atoi(row[2])
-		if receiver == 0 || isTarget(row[3]) {
+		if receiver == 0 || namesServer(row[3], address) {
 			return true, nil
 		}
 		if err := syscall.Kill(receiver, syscall.SIGTERM); err != nil {
@@ -132,4 +130,11 @@ func (m *member) leaveFor(ctx context.Context, address string) (bool, error) {
 		}
 	}
 	return false, nil
+}
+
+// namesServer reports whether a connection string that Patroni wrote is for the server at HOST:PORT.
+func namesServer(conninfo, address string) bool {
+	host, port, err := splitAddress(address)
+	words := strings.Fields(conninfo)
+	return err == nil && slices.Contains(words, "host="+host) && slices.Contains(words, "port="+strconv.Itoa(port))
 }

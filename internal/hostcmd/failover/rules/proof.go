@@ -56,7 +56,7 @@ func (s State) Judge(candidate Replica, others []Replica) Verdict {
 		ahead := slices.DeleteFunc(slices.Clone(others), func(r Replica) bool {
 			return !r.Position.IsAhead(candidate.Position)
 		})
-		if successor := ChooseBest(ahead); successor != "" {
+		if successor := ChooseBest(ahead); successor != "" && !s.isPending(candidate) {
 			return Verdict{Outcome: Behind, Successor: successor, Missing: []string{successor}}
 		}
 		return Verdict{Outcome: Proved}
@@ -71,7 +71,7 @@ func (s State) Judge(candidate Replica, others []Replica) Verdict {
 	for _, r := range others {
 		switch {
 		case !sync.Has(r.Name):
-		case r.Position.IsAhead(candidate.Position):
+		case r.Position.IsAhead(candidate.Position), s.isPending(r):
 			ahead = append(ahead, r)
 		case r.HasLeft:
 			missing = slices.DeleteFunc(missing, func(m string) bool { return strings.EqualFold(m, r.Name) })
@@ -98,6 +98,11 @@ func (s State) isEnded(candidate Replica) bool {
 	return s.IsSyncNewer
 }
 
+// isPending reports whether a replica has had its proof, so that its promotion may still come.
+func (s State) isPending(r Replica) bool {
+	return r.Name == s.Term.Leader && r.Position.Timeline <= s.Term.Ended
+}
+
 // maxProved bounds the record in etcd.
 const maxProved = 64
 
@@ -110,12 +115,14 @@ func (s State) NextTerm(candidate Replica, isProved bool) (Term, Sync) {
 	if s.Term.Leader == candidate.Name && s.Term.Ended == ended { // an earlier attempt got as far as this
 		return s.Term, sync
 	}
-	next := Term{Format: TermFormat, Leader: candidate.Name, Former: s.LastLeader(), Ended: ended, Fenced: ended}
+	next := Term{Format: TermFormat, Leader: candidate.Name, Former: s.LastLeader(), Ended: ended}
+	next.Fenced = max(ended, s.Term.Fenced)
 	if next.Former == candidate.Name {
 		next.Former = s.Term.Former
 	}
 	if s.Term.Leader != "" && ended <= s.Term.Ended {
-		next.Fenced = s.Term.Fenced + 1
+		// The earlier candidate chooses its timeline when its replay ends, perhaps after this member has taken the next.
+		next.Fenced = s.Term.Fenced + 2
 	}
 	next.Proved = slices.DeleteFunc(slices.Clone(s.Term.Proved), func(timeline int) bool { return timeline == ended })
 	if isProved {
