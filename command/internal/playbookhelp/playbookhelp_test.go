@@ -79,7 +79,8 @@ func TestWhichBuiltInsNeedConsent(t *testing.T) {
 		}
 	}
 	if got, want := strings.Join(required, " "), "backup-expire destroy drill import-switchover import-undo "+
-		"major-upgrade-undo major-upgrade recover-quorum region-failover region-rejoin restore"; got != want {
+		"major-upgrade-undo major-upgrade rebuild-etcd recover-quorum region-failover region-rejoin "+
+		"restore"; got != want {
 		t.Errorf("required: %s", got)
 	}
 	if got, want := strings.Join(optional, " "), "clone import:from reboot:outage region-switchover reinit remove-node "+

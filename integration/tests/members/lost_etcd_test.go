@@ -120,7 +120,8 @@ func (l *lostEtcdLab) loseEtcdAndLeader(t *testing.T) {
 	// The host comes back with the old etcd, and as a primary on the old timeline.
 	harness.Must(t, l.Start(t.Context(), leader))
 	l.insertRows(t, replicas[1])
-	harness.Exec(t, leader, "sh", "-c", "systemctl stop etcd && mv /var/lib/etcd/*/member /var/lib/pgrun/etcd-*.json /root")
+	harness.Exec(t, leader, "sh", "-c",
+		"systemctl stop etcd && mv /var/lib/etcd/*/member /var/lib/pgrun/etcd-*.json /root")
 	l.run(t, 0, "site.yml")
 	l.checkRows(t, l.Hosts...)
 }

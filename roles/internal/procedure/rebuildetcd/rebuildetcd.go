@@ -188,10 +188,11 @@ func stopMember(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, patronikit.Stop(i), modules.Until{Name: "PostgreSQL has stopped", Met: isStopped})
 }
 
-type show = func(context.Context, *runner.Observer) (runner.Status, error)
+// Show is the status of a role.
+type Show = func(context.Context, *runner.Observer) (runner.Status, error)
 
 // WithStatus returns a member's status, or instead the unfinished rebuild that keeps the member stopped.
-func (b Rebuild) WithStatus(memberStatus show) show {
+func (b Rebuild) WithStatus(memberStatus Show) Show {
 	return func(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
 		if isBlocked, _ := rebuildstate.IsBlocked(ctx, o); !isBlocked ||
 			rebuildstate.IsIntact(ctx, recoverquorum.Etcd(o, o.Get), o.View, b.Prefix(o.View)) {

@@ -181,7 +181,8 @@ func (b Rebuild) seedEtcd(ctx context.Context, h modules.Host, t *runner.Target,
 	if err != nil {
 		return err
 	}
-	if err := putJSON(ctx, etcd, rebuildstate.ProgressKey(t.View), rebuildstate.Progress{Leader: chosen.Host}); err != nil {
+	progress := rebuildstate.Progress{Leader: chosen.Host}
+	if err := putJSON(ctx, etcd, rebuildstate.ProgressKey(t.View), progress); err != nil {
 		return err
 	}
 	if err := deletePrefix(ctx, etcd, prefix); err != nil { // an earlier run may have started another member
