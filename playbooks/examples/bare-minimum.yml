@@ -6,9 +6,9 @@
 #   pgrun site.yml -i bare-minimum.yml --accept-new-host-keys
 #   pgrun connect -i bare-minimum.yml
 #
-# Choose it for a small service whose driver takes several hosts. With two databases, a
-# commit does not wait for the replica, so a failover may lose the last commits. With
-# three it waits: see the topology `reference`.
+# Choose it for a small service whose driver takes several hosts. A commit waits for the
+# replica, so a failover loses none. While the replica is down, the leader has the only
+# copy of new commits. For a third database, see the topology `reference`.
 all:
   vars:
     ansible_user: admin

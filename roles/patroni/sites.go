@@ -56,8 +56,8 @@ func (r *Role) validateSynchronousSite(v *runner.View) {
 		v.Problem("synchronous_site", "needs database hosts at two sites (cluster.site), and each site needs a host that "+
 			"is not delayed and is not tagged nofailover, nosync or replicatefrom")
 	case !r.isSynchronous(v):
-		v.Problem("synchronous_site", "has no effect while synchronous_mode is off (auto means off with fewer than three "+
-			"hosts): set \"synchronous_mode: on\"")
+		v.Problem("synchronous_site", "has no effect while synchronous_mode is off (auto means off if no replica can be "+
+			"synchronous): set \"synchronous_mode: on\"")
 	case r.nodeCount(v) < crossing:
 		v.Problem("synchronous_node_count", "%d is too low for synchronous_site, since the leader's own site can have "+
 			"that many replicas: set it to %d, or remove the key", r.SynchronousNodeCount, crossing)

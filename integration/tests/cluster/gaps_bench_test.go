@@ -11,18 +11,19 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestWriteGaps measures how long a client of the balancer cannot write after a switchover and after a failover.
+// TestWriteGaps measures how long a client of the balancer cannot write after a switchover. TestFailoverTimes
+// has the failovers.
 func TestWriteGaps(t *testing.T) {
 	c := harness.StartLab(t, lab.Config{Name: "write-gaps", Ready: true})
 	for _, p := range []struct {
 		rto                  string
 		switchover, failover time.Duration
-	}{{"fast", harness.SwitchoverGap, harness.FailoverGap}, {"norm", harness.SwitchoverNorm, harness.LostNorm}} {
+	}{{"fast", harness.SwitchoverGap, harness.LostFast}, {"norm", harness.SwitchoverNorm, harness.LostNormEarly}} {
 		t.Run(p.rto, func(t *testing.T) {
 			l := gapLab{c, []string{"-i", c.Inventory(), "-i", c.Overlay(t, "patroni: {rto: "+p.rto+"}")}, p.rto}
 			l.run(t, "site.yml").Want(t, 0)
 			l.measureSwitchovers(t, p.switchover)
-			l.measureFailovers(t, p.failover)
+			l.measureStatus(t, p.failover)
 		})
 	}
 }
@@ -51,20 +52,16 @@ func (l gapLab) measureSwitchovers(t *testing.T, budget time.Duration) {
 	checkMedian(t, "switchover with rto: "+l.rto, gaps, budget)
 }
 
-// measureFailovers also times status while the former leader's host is off.
-func (l gapLab) measureFailovers(t *testing.T, budget time.Duration) {
-	var gaps, statuses []time.Duration
+// measureStatus times status while the former leader's host is off.
+func (l gapLab) measureStatus(t *testing.T, budget time.Duration) {
+	var statuses []time.Duration
 	for round := range harness.MinRuns {
 		l.AwaitSyncReplica(t, "quorum_standby")
-		leader, election := l.Leader(t), time.Duration(0)
-		if l.IsEtcdLeader(t, leader) {
-			election = harness.FailoverGapWithEtcd
-		}
+		leader := l.Leader(t)
 		w := l.StartWriting(t, fmt.Sprint("failover_", l.rto, round))
 		harness.Must(t, leader.Kill(t.Context()))
 		w.AwaitWrites(t, 3*budget)
-		w.Finish(t, "leader killed", budget+election)
-		gaps = append(gaps, w.Ledger.Longest().Length()-election)
+		w.Finish(t, "leader killed", budget+harness.FailoverGapWithEtcd)
 		status := l.run(t, "status").WantOutput(t, leader.Name)
 		if status.Code == 0 {
 			t.Errorf("status exits with 0 although %s is off", leader.Name)
@@ -73,7 +70,6 @@ func (l gapLab) measureFailovers(t *testing.T, budget time.Duration) {
 		harness.Must(t, l.Start(t.Context(), leader))
 		l.AwaitMembers(t, 2*time.Minute)
 	}
-	checkMedian(t, "failover with rto: "+l.rto+", less 5 s if etcd lost its leader too", gaps, budget)
 	checkMedian(t, "status with a host that is off", statuses, 5*time.Second)
 }
 

@@ -19,11 +19,11 @@ func TestBusyLeaderStays(t *testing.T) {
 	duration, err := time.ParseDuration(cmp.Or(os.Getenv("PGRUN_FAILOVER_LOAD"), "5m"))
 	harness.Must(t, err)
 	c := &cluster{Cluster: harness.StartLab(t, lab.Config{
-		Name: "busy", Ready: true, Hosts: []string{"db1", "db2", "db3", "backup1"},
+		Name: "busy", Ready: true, Hosts: []string{"db1", "db2", "db3", "lb1", "lb2", "backup1"},
 	})}
-	harness.WriteFile(t, c.Inventory(), string(harness.ReadFile(t, c.Inventory()))+"    backup: {hosts: {backup1: {}}}\n")
-	c.RewriteInventory(t, "    apt_repo:", "    pgbackrest: {cipher_pass: !file secrets/app, keep_full: 1}\n"+
-		"    pki: {ca_certificate: !file ca.crt, ca_key: !file secrets/ca.key}\n    apt_repo:")
+	inventory := harness.PostponeBackups(c.WithBackupHost(c.Named(harness.ReadExample(t, "reference"))))
+	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), inventory))
+	c.RewriteInventory(t, "rto: norm", "rto: fast")
 	c.Site(t).Want(t, 0)
 	leader, _ := c.settle(t)
 	timeline := harness.SQL(t, leader, "select substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)")

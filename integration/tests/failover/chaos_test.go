@@ -31,14 +31,8 @@ type fault struct {
 }
 
 var leaderFaults = []fault{
-	{"host killed", func(t *testing.T, s scene, _ *lab.Host) func() {
-		harness.Must(t, s.leader.Kill(t.Context()))
-		return func() { harness.Must(t, s.Start(t.Context(), s.leader)) }
-	}},
-	{"host frozen", func(t *testing.T, s scene, _ *lab.Host) func() {
-		harness.Must(t, s.leader.Pause(t.Context()))
-		return func() { harness.Must(t, s.leader.Unpause(t.Context())) }
-	}},
+	{"host killed", killLeaderHost},
+	{"host frozen", freezeLeaderHost},
 	{"nothing leaves for the replicas", func(t *testing.T, s scene, _ *lab.Host) func() {
 		return filter(t, s.leader, "OUTPUT", "-d", listAddresses(s.replicas...), "-j", "DROP")
 	}},
@@ -51,10 +45,22 @@ var leaderFaults = []fault{
 		harness.Exec(t, replica, "etcdctl", "del", s.key("leader"))
 		return func() { heal(); signalUnit(t, s.leader, "CONT", "patroni") }
 	}},
-	{"PostgreSQL killed", func(t *testing.T, s scene, _ *lab.Host) func() {
-		s.signalPostmaster(t, s.leader, "KILL")
-		return func() {}
-	}},
+	{"PostgreSQL killed", killPostmaster},
+}
+
+func killLeaderHost(t *testing.T, s scene, _ *lab.Host) func() {
+	harness.Must(t, s.leader.Kill(t.Context()))
+	return func() { harness.Must(t, s.Start(t.Context(), s.leader)) }
+}
+
+func freezeLeaderHost(t *testing.T, s scene, _ *lab.Host) func() {
+	harness.Must(t, s.leader.Pause(t.Context()))
+	return func() { harness.Must(t, s.leader.Unpause(t.Context())) }
+}
+
+func killPostmaster(t *testing.T, s scene, _ *lab.Host) func() {
+	s.signalPostmaster(t, s.leader, "KILL")
+	return func() {}
 }
 
 var failoverFaults = []fault{

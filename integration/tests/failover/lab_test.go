@@ -4,7 +4,6 @@ package failover
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -64,9 +63,10 @@ func (c *cluster) settle(t *testing.T) (leader *lab.Host, replicas []*lab.Host) 
 		if len(replicas) != c.size()-1 {
 			return fmt.Errorf("not all replicas are voters: %+v", members)
 		}
-		var sync struct{ Leader string }
-		if _ = json.Unmarshal([]byte(c.readKey(ctx, leader, "sync")), &sync); sync.Leader != leader.Name {
-			return fmt.Errorf("/sync names %q", sync.Leader)
+		// Until the new leader has written /sync, the roles are those of its predecessor's voters.
+		names, _ := leader.Exec(ctx, "runuser", "-u", "postgres", "--", "psql", "-XAtc", "show synchronous_standby_names")
+		if slices.ContainsFunc(replicas, func(h *lab.Host) bool { return !strings.Contains(names, h.Name) }) {
+			return fmt.Errorf("synchronous_standby_names is %q", names)
 		}
 		return nil
 	})
@@ -74,12 +74,6 @@ func (c *cluster) settle(t *testing.T) (leader *lab.Host, replicas []*lab.Host) 
 }
 
 func (c *cluster) size() int { return len(c.Databases()) }
-
-// readKey returns "" if etcd does not respond.
-func (c *cluster) readKey(ctx context.Context, through *lab.Host, name string) string {
-	value, _ := through.Exec(ctx, "etcdctl", "get", "--print-value-only", c.key(name))
-	return strings.TrimSpace(value)
-}
 
 // awaitPrimary returns the first of the hosts whose server is out of recovery.
 func awaitPrimary(t *testing.T, within time.Duration, hosts ...*lab.Host) (primary *lab.Host) {

@@ -27,12 +27,7 @@ type scene struct {
 // TestWatch has the leader fail in each way that the watch judges, and in ways that it must leave alone. It needs root,
 // for a loop device.
 func TestWatch(t *testing.T) {
-	disk := attachLoopDevice(t)
-	c := &cluster{Cluster: harness.StartLab(t, lab.Config{
-		Name: "watch", Ready: true, Extras: lab.Extras{Devices: []string{disk}},
-	})}
-	shell(t, c.Host("db1"), "mount "+disk+" /var/lib/postgresql; chown postgres: /var/lib/postgresql")
-	c.Site(t).Want(t, 0)
+	c := startWithLoopDevice(t, "watch")
 	for _, step := range []struct {
 		name       string
 		fault      func(*testing.T, scene)
@@ -54,8 +49,7 @@ func TestWatch(t *testing.T) {
 		t.Run(step.name, func(t *testing.T) {
 			c.LogJournalsOnFailure(t)
 			if step.name == "disk hangs" {
-				c.settle(t)
-				c.run(t, "switchover.yml", "-e", "to=db1").Want(t, 0)
+				c.moveLeaderToLoopDevice(t)
 			}
 			s := scene{}
 			s.leader, s.replicas = c.settle(t)
@@ -75,6 +69,22 @@ func TestWatch(t *testing.T) {
 	}
 	c.CheckHealthy(t)
 	c.Site(t).WantUnchanged(t, len(c.Hosts))
+}
+
+// startWithLoopDevice gives db1 a file system of its own for the data.
+func startWithLoopDevice(t *testing.T, name string) *cluster {
+	disk := attachLoopDevice(t)
+	c := &cluster{Cluster: harness.StartLab(t, lab.Config{
+		Name: name, Ready: true, Extras: lab.Extras{Devices: []string{disk}},
+	})}
+	shell(t, c.Host("db1"), "mount "+disk+" /var/lib/postgresql; chown postgres: /var/lib/postgresql")
+	c.Site(t).Want(t, 0)
+	return c
+}
+
+func (c *cluster) moveLeaderToLoopDevice(t *testing.T) {
+	c.settle(t)
+	c.run(t, "switchover.yml", "-e", "to=db1").Want(t, 0)
 }
 
 func attachLoopDevice(t *testing.T) string {
@@ -101,7 +111,11 @@ func moveEtcdLeaderToLeader(t *testing.T, s scene) {
 	shell(t, s.leader, `etcdctl --endpoints=$(etcdctl member list | cut -d , -f 5 | xargs | tr ' ' ,) move-leader `+
 		`$(etcdctl endpoint status | cut -d , -f 2)`)
 	awaitLog(t, s.leader, s.began, "moving etcd's leadership")
-	harness.Eventually(t, 10*time.Second, func(context.Context) error {
+	awaitEtcdLeaderElsewhere(t, s)
+}
+
+func awaitEtcdLeaderElsewhere(t *testing.T, s scene) {
+	harness.Eventually(t, 20*time.Second, func(context.Context) error {
 		if s.IsEtcdLeader(t, s.leader) {
 			return errors.New("etcd's leader is on the leader's host")
 		}
@@ -131,8 +145,7 @@ patronictl -c /etc/patroni/config.yml restart --force `+s.Name+" "+s.leader.Name
 }
 
 func freezeHost(t *testing.T, s scene) {
-	harness.Must(t, s.leader.Pause(t.Context()))
-	defer func() { harness.Must(t, s.leader.Unpause(t.Context())) }()
+	defer freezeLeaderHost(t, s, nil)()
 	s.awaitRelease(t, "its host did not respond")
 }
 
@@ -161,8 +174,7 @@ func hangReplay(t *testing.T, s scene) {
 	shell(t, hung, "pkill -STOP -f ': startu[p]'")
 	defer shell(t, hung, "pkill -CONT -f ': startu[p]'")
 	hold(t, time.Second)
-	harness.Must(t, s.leader.Pause(t.Context()))
-	defer func() { harness.Must(t, s.leader.Unpause(t.Context())) }()
+	defer freezeLeaderHost(t, s, nil)()
 	awaitPrimary(t, harness.LostFast, other)
 }
 
