@@ -64,9 +64,13 @@ func (c *cluster) settle(t *testing.T) (leader *lab.Host, replicas []*lab.Host) 
 			return fmt.Errorf("not all replicas are voters: %+v", members)
 		}
 		// Until the new leader has written /sync, the roles are those of its predecessor's voters.
-		names, _ := leader.Exec(ctx, "runuser", "-u", "postgres", "--", "psql", "-XAtc", "show synchronous_standby_names")
-		if slices.ContainsFunc(replicas, func(h *lab.Host) bool { return !strings.Contains(names, h.Name) }) {
-			return fmt.Errorf("synchronous_standby_names is %q", names)
+		names := query(ctx, leader, "show synchronous_standby_names")
+		for _, h := range replicas {
+			// A member that has just woken reports the cluster as it was.
+			sender := query(ctx, h, "select sender_host from pg_stat_wal_receiver")
+			if !strings.Contains(names, h.Name) || sender != leader.Address.String() {
+				return fmt.Errorf("%s streams from %q, and synchronous_standby_names is %q", h.Name, sender, names)
+			}
 		}
 		return nil
 	})
@@ -75,14 +79,18 @@ func (c *cluster) settle(t *testing.T) (leader *lab.Host, replicas []*lab.Host) 
 
 func (c *cluster) size() int { return len(c.Databases()) }
 
+// query returns "" if the server does not respond.
+func query(ctx context.Context, h *lab.Host, sql string) string {
+	out, _ := h.Exec(ctx, "runuser", "-u", "postgres", "--", "timeout", "2", "psql", "-XAtc", sql)
+	return strings.TrimSpace(out)
+}
+
 // awaitPrimary returns the first of the hosts whose server is out of recovery.
 func awaitPrimary(t *testing.T, within time.Duration, hosts ...*lab.Host) (primary *lab.Host) {
 	t.Helper()
 	harness.Eventually(t, within, func(ctx context.Context) error {
 		for _, h := range hosts {
-			out, _ := h.Exec(ctx, "runuser", "-u", "postgres", "--", "timeout", "2", "psql", "-XAtc",
-				"select pg_is_in_recovery()")
-			if strings.TrimSpace(out) == "f" {
+			if query(ctx, h, "select pg_is_in_recovery()") == "f" {
 				primary = h
 				return nil
 			}

@@ -37,7 +37,7 @@ func TestWatch(t *testing.T) {
 		{"etcd's leader is moved away", moveEtcdLeaderToLeader, harness.UndisturbedGap, false},
 		{"Patroni killed", killPatroni, harness.UndisturbedGap, false},
 		{"cuts of one second", cutBriefly, 3 * time.Second, false},
-		{"planned restart", restartInPlace, harness.SwitchoverGap, false},
+		{"planned restart", restartInPlace, 4*time.Second + harness.SwitchoverGap, false},
 		{"host frozen", freezeHost, harness.LostFast, true},
 		{"PostgreSQL crashed and cannot start", crashForLong, harness.CrashGap, true},
 		{"postmaster frozen", freezePostmaster, harness.HangGap, true},

@@ -6,12 +6,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/url"
-	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/failover/rules"
+	"github.com/pgrun/pgrun/internal/pg/dcsvalue"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/runner"
@@ -61,35 +60,17 @@ func isPrimaryRole(role string) bool { return role == "primary" || role == "mast
 
 // settings is a part of Patroni's dynamic configuration.
 type settings struct {
-	Pause   scalar
-	TTL     scalar
-	Mode    scalar                     `json:"synchronous_mode"`
-	MaxLag  scalar                     `json:"maximum_lag_on_failover"`
+	Pause   dcsvalue.Scalar
+	TTL     dcsvalue.Scalar
+	Mode    dcsvalue.Scalar            `json:"synchronous_mode"`
+	MaxLag  dcsvalue.Scalar            `json:"maximum_lag_on_failover"`
 	Standby map[string]json.RawMessage `json:"standby_cluster"`
 }
 
-// scalar is a value that Patroni accepts with or without quotes.
-type scalar string
-
-func (s *scalar) UnmarshalJSON(text []byte) error {
-	*s = scalar(strings.ToLower(strings.Trim(string(text), `"`)))
-	return nil
-}
-
-func (s scalar) isOn() bool { return slices.Contains([]scalar{"true", "on", "yes", "1"}, s) }
-
-func (s scalar) parseInt(fallback int64) int64 {
-	n, err := strconv.ParseInt(string(s), 10, 64)
-	if err != nil {
-		return fallback
-	}
-	return n
-}
-
-func (s settings) ttl() time.Duration { return time.Duration(s.TTL.parseInt(30)) * time.Second }
+func (s settings) ttl() time.Duration { return time.Duration(s.TTL.ParseInt(30)) * time.Second }
 
 // isAutomatic reports whether Patroni itself would replace a lost primary.
-func (s settings) isAutomatic() bool { return !s.Pause.isOn() && len(s.Standby) == 0 }
+func (s settings) isAutomatic() bool { return !s.Pause.IsOn() && len(s.Standby) == 0 }
 
 // syncValue is /sync as Patroni stores it. Patroni 3 has no quorum: all its voters confirm each commit.
 type syncValue struct {

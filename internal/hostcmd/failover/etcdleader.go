@@ -16,7 +16,7 @@ const etcdInterval = 10 * time.Second
 // moveEtcdLeadership keeps etcd's leader off this host, which has PostgreSQL's. Losing both at once adds an election to
 // the failover, and an etcd leader that wakes from a freeze may revoke the leases of the members that replaced it.
 func (w *watch) moveEtcdLeadership(ctx context.Context, c *cluster) error {
-	if time.Since(w.tenureBegan) < etcdInterval || time.Since(w.etcdMoved) < etcdInterval || c.settings.Pause.isOn() {
+	if time.Since(w.tenureBegan) < etcdInterval || time.Since(w.etcdMoved) < etcdInterval || c.settings.Pause.IsOn() {
 		return nil
 	}
 	w.etcdMoved = time.Now()

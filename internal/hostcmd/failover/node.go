@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/failover/rules"
+	"github.com/pgrun/pgrun/internal/pg/dcsvalue"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -23,8 +24,8 @@ type node struct {
 	} `json:"xlog"`
 	Senders []sender `json:"replication"`
 	Tags    struct {
-		NoFailover scalar
-		Priority   scalar `json:"failover_priority"`
+		NoFailover dcsvalue.Scalar
+		Priority   dcsvalue.Scalar `json:"failover_priority"`
 	}
 	HasNoWatchdog bool `json:"watchdog_failed"`
 }
@@ -43,11 +44,11 @@ func (n node) position() rules.Position {
 
 // describeReplica applies the conditions of Patroni's election, which a handover skips.
 func (c *cluster) describeReplica(name string, n node) rules.Replica {
-	r := rules.Replica{Name: name, Position: n.position(), Priority: int(n.Tags.Priority.parseInt(1))}
+	r := rules.Replica{Name: name, Position: n.position(), Priority: int(n.Tags.Priority.ParseInt(1))}
 	r.Backlog = int64(r.Position.LSN - n.WAL.Replayed)
 	lag := int64(c.leaderPosition()) - int64(r.Position.LSN)
-	r.CanLead = n.State == "running" && !n.Tags.NoFailover.isOn() && r.Priority > 0 && !n.HasNoWatchdog &&
-		lag <= c.settings.MaxLag.parseInt(1<<20) && !c.reportOf(name).IsReplayStopped
+	r.CanLead = n.State == "running" && !n.Tags.NoFailover.IsOn() && r.Priority > 0 && !n.HasNoWatchdog &&
+		lag <= c.settings.MaxLag.ParseInt(1<<20) && !c.reportOf(name).IsReplayStopped
 	return r
 }
 

@@ -191,7 +191,7 @@ func (p *proof) passKey(ctx context.Context, c *cluster, to, why string) error {
 // isForced reports whether an operator has chosen this member, and so accepts a loss: by failover.yml with force, by
 // Patroni's manual failover, or by promoting a standby cluster. Patroni empties /failover once the member has the key.
 func (p *proof) isForced(ctx context.Context, c *cluster) (bool, error) {
-	if c.release().IsForced || c.settings.Pause.isOn() || c.members[p.Name].Role == "standby_leader" {
+	if c.release().IsForced || c.settings.Pause.IsOn() || c.members[p.Name].Role == "standby_leader" {
 		return true, nil
 	}
 	kv := c.keys[failoverKey]

@@ -91,7 +91,7 @@ func (m *member) findDivergence(ctx context.Context, leader string) (d divergenc
 	if d.control, err = m.readControl(ctx); err != nil {
 		return d, source, err
 	}
-	timeline := lastTimeline(d.control)
+	timeline := d.control.LastTimeline()
 	text, _ := os.ReadFile(m.walDir() + "/" + wal.HistoryName(timeline)) // the first timeline has none
 	d.own, err = wal.ParseHistory(timeline, string(text))
 	d.fork = findFork(d.own, source)

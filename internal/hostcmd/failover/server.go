@@ -48,11 +48,8 @@ func (m *member) readPrimaryTimeline(ctx context.Context) (int, error) {
 	if err != nil || control.State != controldata.InProduction {
 		return 0, err
 	}
-	return lastTimeline(control), nil
+	return control.LastTimeline(), nil
 }
-
-// lastTimeline counts a timeline that has no checkpoint yet.
-func lastTimeline(c controldata.Control) int { return max(c.Timeline, c.MinRecoveryTimeline) }
 
 func (m *member) readControl(ctx context.Context) (controldata.Control, error) {
 	output, err := m.command(ctx, "pg_controldata", m.PostgreSQL.DataDir).Output()

@@ -6,10 +6,9 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/pg/dcsvalue"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
@@ -30,40 +29,22 @@ func (s Settings) ReadLive(ctx context.Context, r modules.Reader, dataDir string
 		return s
 	}
 	var live struct {
-		TTL      scalar `json:"ttl"`
-		LoopWait scalar `json:"loop_wait"`
-		MaxLag   scalar `json:"maximum_lag_on_failover"`
-		Mode     scalar `json:"synchronous_mode"`
-		Strict   scalar `json:"synchronous_mode_strict"`
+		TTL      dcsvalue.Scalar `json:"ttl"`
+		LoopWait dcsvalue.Scalar `json:"loop_wait"`
+		MaxLag   dcsvalue.Scalar `json:"maximum_lag_on_failover"`
+		Mode     dcsvalue.Scalar `json:"synchronous_mode"`
+		Strict   dcsvalue.Scalar `json:"synchronous_mode_strict"`
 	}
 	if err := json.Unmarshal(text, &live); err != nil {
 		return s
 	}
 	const ttl, loopWait, maxLag = 30, 10, 1 << 20 // Patroni's defaults
 	return Settings{
-		TTL:           time.Duration(live.TTL.parseInt(ttl)) * time.Second,
-		LoopWait:      time.Duration(live.LoopWait.parseInt(loopWait)) * time.Second,
-		MaxLag:        live.MaxLag.parseInt(maxLag),
-		IsSynchronous: live.Mode.isOn() || live.Mode == "quorum", IsStrict: live.Strict.isOn(),
+		TTL:           time.Duration(live.TTL.ParseInt(ttl)) * time.Second,
+		LoopWait:      time.Duration(live.LoopWait.ParseInt(loopWait)) * time.Second,
+		MaxLag:        live.MaxLag.ParseInt(maxLag),
+		IsSynchronous: live.Mode.IsOn() || live.Mode == "quorum", IsStrict: live.Strict.IsOn(),
 	}
-}
-
-// scalar is a value that Patroni accepts with or without quotes.
-type scalar string
-
-func (s *scalar) UnmarshalJSON(text []byte) error {
-	*s = scalar(strings.ToLower(strings.Trim(string(text), `"`)))
-	return nil
-}
-
-func (s scalar) isOn() bool { return s == "1" || rest.On(string(s)) }
-
-func (s scalar) parseInt(fallback int64) int64 {
-	n, err := strconv.ParseInt(string(s), 10, 64)
-	if err != nil {
-		return fallback
-	}
-	return n
 }
 
 // WhyBarred returns the tag or setting that keeps Patroni from promoting a replica, or "". The lag counts only once it
