@@ -179,7 +179,7 @@ func compareArchive(has repo.Stanza, number int, control controldata.Control) er
 			newest = archive.Max
 		}
 	}
-	if wal.TimelineOf(newest) > max(control.Timeline, control.MinRecoveryTimeline) {
+	if wal.TimelineOf(newest) > control.LastTimeline() {
 		return fmt.Errorf("a cluster that was restored from them has archived %s, on a later timeline", newest)
 	}
 	return nil

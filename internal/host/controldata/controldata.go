@@ -59,6 +59,9 @@ func Read(ctx context.Context, r modules.Reader, bin, data string) (Control, err
 	return control, nil
 }
 
+// LastTimeline returns the newest timeline that the data has reached, even if that has no checkpoint yet.
+func (c Control) LastTimeline() int { return max(c.Timeline, c.MinRecoveryTimeline) }
+
 // Parse parses the output of pg_controldata in the C locale.
 func Parse(output string) Control {
 	fields := map[string]string{}

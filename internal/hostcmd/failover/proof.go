@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -26,6 +27,7 @@ const (
 type proof struct {
 	*member
 	tenure      int64
+	firstTenure int64
 	evidence    *evidence
 	polling     context.Context // ends with the tenure
 	stopPolling context.CancelFunc
@@ -85,7 +87,6 @@ func (p *proof) attempt(ctx context.Context, c *cluster) error {
 	if err != nil {
 		return err
 	}
-	written := c.State
 	if err := p.undoOwnSync(ctx, c); err != nil {
 		return err
 	}
@@ -99,8 +100,10 @@ func (p *proof) attempt(ctx context.Context, c *cluster) error {
 		}
 	}
 	term, sync := c.NextTerm(candidate, verdict.Outcome == rules.Proved)
-	if written.Sync.IsAlone(p.Name) {
-		sync = written.Sync
+	// Patroni has derived this member's synchronous_standby_names from an earlier /sync, so these voters may not be
+	// the ones that confirm its commits.
+	if c.keys[syncKey].Revision > p.firstTenure && sync.Leader != "" {
+		sync = rules.Sync{Leader: p.Name}
 	}
 	isWritten, err := p.write(ctx, c, p.appendSync([]api.KeyValue{{Key: p.key(termKey), Value: marshal(term)}}, sync)...)
 	if !isWritten {
@@ -122,7 +125,7 @@ func describeProof(verdict rules.Verdict) string {
 func (p *proof) pollMembers(ctx context.Context, c *cluster) {
 	if p.tenure != c.tenure() {
 		p.stopPolling()
-		p.tenure, p.evidence = c.tenure(), newEvidence()
+		p.tenure, p.firstTenure, p.evidence = c.tenure(), cmp.Or(p.firstTenure, c.tenure()), newEvidence()
 		if r := c.release(); r.Reason != "" {
 			p.logf("the leader key of %s was released early: %s", r.From, r.Reason)
 		}

@@ -125,6 +125,7 @@ func (h *hedger) sendToAny(ctx context.Context, r modules.Request) (*modules.Res
 		err      error
 	}
 	results := make(chan result, len(h.endpoints))
+	var failure result
 	first, sent, received := int(h.preferred.Load()), 0, 0
 	for {
 		if sent < len(h.endpoints) {
@@ -139,12 +140,16 @@ func (h *hedger) sendToAny(ctx context.Context, r modules.Request) (*modules.Res
 		select {
 		case <-time.After(hedgeDelay):
 		case got := <-results:
-			if got.err == nil && got.response.Status < http.StatusRequestTimeout {
+			if got.err == nil && got.response.Status == http.StatusOK {
 				h.preferred.Store(int64(got.endpoint))
 				return got.response, nil
 			}
+			// A member may refuse for a reason of its own, as a learner does. Its refusal says more than a timeout.
+			if got.err == nil || failure.response == nil {
+				failure = got
+			}
 			if received++; received == len(h.endpoints) {
-				return got.response, got.err
+				return failure.response, failure.err
 			}
 		}
 	}

@@ -185,7 +185,7 @@ func (j *job) readWALEnd(ctx context.Context, h modules.Host) (end restorestate.
 	if err != nil {
 		return end, err
 	}
-	timeline := lastTimeline(control)
+	timeline := control.LastTimeline()
 	position, err := j.lastReceivedLSN(ctx, h, timeline, max(control.Checkpoint, control.MinRecovery))
 	if err != nil {
 		return end, err

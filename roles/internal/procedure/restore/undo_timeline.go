@@ -1,7 +1,6 @@
 package restore
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -40,7 +39,7 @@ func (j *job) rollbackTimelineSteps(ctx context.Context) ([]modules.Module, erro
 	if err != nil {
 		return nil, err
 	}
-	on := lastTimeline(control)
+	on := control.LastTimeline()
 	return append(j.stopSteps(),
 		program.Install(),
 		j.skipTimelines(on),
@@ -80,10 +79,6 @@ func (j *job) skipTimelines(on int) modules.Module {
 		Summary: summary, Deadline: gauge.Deadline, Apply: apply,
 	})
 }
-
-// lastTimeline returns the timeline of the minimum recovery location. A primary has no such location, so its
-// checkpoint's timeline is used.
-func lastTimeline(c controldata.Control) int { return cmp.Or(c.MinRecoveryTimeline, c.Timeline) }
 
 func (j *job) readControlData(ctx context.Context, r modules.Reader, data string) (controldata.Control, error) {
 	return controldata.Read(ctx, r, j.server.Bin, data)
