@@ -85,7 +85,9 @@ func TestDrill(t *testing.T) {
 				if err != nil {
 					return
 				}
-				if f := steps.Figures(); f["lost"] != int64(c.lost) || f["promised_ms"] != 15000 || f["acknowledged"] != int64(rows) || f["outage_ms"] < c.down.Milliseconds() || f["outage_ms"] > c.down.Milliseconds()+500 {
+				if f := steps.Figures(); f["lost"] != int64(c.lost) || f["promised_ms"] != 15000 ||
+					f["acknowledged"] != int64(rows) || f["outage_ms"] < c.down.Milliseconds() ||
+					f["outage_ms"] > c.down.Milliseconds()+500 {
 					t.Errorf("figures %v", f)
 				}
 				if err = act("close-drill"); (err != nil) != (c.broken != "") || err != nil && !strings.Contains(err.Error(), c.broken) {

@@ -193,10 +193,7 @@ func (c *cluster) addVerdict(entry *Entry, e evidence, runs []Entry) {
 	default:
 		entry.Kind = KindFailover
 	}
-	if e.isReleased() && !v.isPlanned {
-		entry.EarlyRelease, entry.Lines = e.release.Reason, append(entry.Lines, e.release.Quote)
-		slices.SortStableFunc(entry.Lines, func(a, b Quote) int { return a.Time.Compare(b.Time) })
-	}
+	entry.addRelease(e)
 	if v.lost.IsZero() {
 		entry.During = describeRun(c.findRun(runs, e.successor, entry.Time))
 		return

@@ -1,6 +1,7 @@
 package historyreport
 
 import (
+	"slices"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/logs/history"
@@ -17,6 +18,13 @@ func (e evidence) isReleased() bool { return isFound(e.release.Line) }
 
 // isHandedOver reports whether the successor was given the key of another member. A switchover does not do that.
 func (e evidence) isHandedOver() bool { return e.isReleased() || e.hadKey && e.old != "" }
+
+func (e *Entry) addRelease(from evidence) {
+	if from.isReleased() && e.Kind != KindSwitchover {
+		e.EarlyRelease, e.Lines = from.release.Reason, append(e.Lines, from.release.Quote)
+		slices.SortStableFunc(e.Lines, func(a, b Quote) int { return a.Time.Compare(b.Time) })
+	}
+}
 
 // findLatestTime returns until when a sign may show why the term ended. After an early release, the successor is often
 // promoted before the old leader's Patroni has noticed anything, and that member's own watch may stop PostgreSQL.

@@ -80,7 +80,8 @@ func TestAReleaseBelongsToOneChange(t *testing.T) {
 	}{
 		"the leader has survived it": {before + cancelled + "2" + stopping + promotion + rejoin, []bool{false}},
 		"later failovers": {
-			before + "1" + crashed + "4" + hadKey("db2") + "4.1" + releasedEarly + "5 db2 leads 195\n100 db1 follows 195\n" + back,
+			before + "1" + crashed + "4" + hadKey("db2") + "4.1" + releasedEarly +
+				"5 db2 leads 195\n100 db1 follows 195\n" + back,
 			[]bool{true, false, false},
 		},
 		"an election follows a cancelled promotion": {

@@ -111,8 +111,8 @@ table inet %[1]s {
 `
 
 // renderSilence returns rules that drop all packets of this host's ports, all of its connections to the ports of the
-// cluster's other hosts, and their new connections and pings. Other traffic continues, since SSH sessions, a tunnel that
-// carries them, or the host's disks may depend on it.
+// cluster's other hosts, and their new connections and pings. Other traffic continues, since SSH sessions, a tunnel
+// that carries them, or the host's disks may depend on it.
 func renderSilence(v *runner.View, away time.Duration) string {
 	var in, out strings.Builder
 	own, protocols := listPorts(v.Host)
