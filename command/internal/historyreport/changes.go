@@ -194,20 +194,28 @@ func (c *cluster) addVerdict(entry *Entry, e evidence, runs []Entry) {
 		entry.Kind = KindFailover
 	}
 	entry.addRelease(e)
-	if v.lost.IsZero() {
-		entry.During = describeRun(c.findRun(runs, e.successor, entry.Time))
+	if entry.During = describeRun(c.findRunOfLoss(runs, e, v, entry.Time)); v.lost.IsZero() {
 		return
 	}
 	entry.lost = v.lost
-	if entry.During = describeRun(c.findRun(runs, e.old, v.lost)); entry.During == nil &&
-		(v.isPlanned || v.cause == EarlyRelease) {
-		entry.During = describeRun(c.findRun(runs, e.successor, entry.Time))
-	}
 	// How a clock differs now says too little about how it differed then.
 	hasOneClock := v.isSuccessorsTime || (c.findHost(e.old).ahead-c.findHost(e.successor).ahead).Abs() <= tolerance
 	if gap := entry.Time.Sub(v.lost); hasOneClock && gap >= 0 {
 		entry.WithoutLeader = &Gap{MS: gap.Milliseconds(), Precision: cmp.Or(v.precision, Exact)}
 	}
+}
+
+// findRunOfLoss returns the run that was under way when a leader was lost, or nil.
+func (c *cluster) findRunOfLoss(runs []Entry, e evidence, v verdict, promoted time.Time) *Entry {
+	switch {
+	case v.cause == EarlyRelease: // its last healthy line may be older than failover.yml
+		return c.findRun(runs, e.release.Host, e.release.Time)
+	case v.lost.IsZero():
+		return c.findRun(runs, e.successor, promoted)
+	case v.isPlanned:
+		return cmp.Or(c.findRun(runs, e.old, v.lost), c.findRun(runs, e.successor, promoted))
+	}
+	return c.findRun(runs, e.old, v.lost)
 }
 
 // listOpenOutage returns an entry if all members' logs show that the last leader has no successor.

@@ -4,6 +4,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/pgrun/pgrun/internal/logs/history"
+	"github.com/pgrun/pgrun/internal/status/record"
+	"github.com/pgrun/pgrun/runner"
 )
 
 func hadKey(host string) string {
@@ -107,5 +111,19 @@ func TestAHandoverIsAFailoverWithoutAnyOtherLine(t *testing.T) {
 	r := scene{log: before + "4" + hadKey("db2") + goesOnLeading, down: "db1"}.build(t)
 	if got := summarize(r); got != "failover db1>db2 not-known" {
 		t.Error(got)
+	}
+}
+
+func TestARequestedFailoverIsDuringItsRun(t *testing.T) {
+	var status runner.Status
+	record.Add(&status, history.Run{ID: "1", Cluster: "shop", Playbook: "drill.yml", Began: at(-30), Ended: at(1)},
+		history.Run{ID: "2", Cluster: "shop", Playbook: "failover.yml", Began: at(3), Ended: at(9)})
+	s := scene{log: before + handover() + "3.9" + noLock + "9 db1 follows 600\n"}
+	for _, r := range status.Records {
+		s.extra = append(s.extra, runner.Event{Event: runner.EventRecord, Host: "db2", Record: r})
+	}
+	entries := s.build(t).Entries
+	if e := entries[len(entries)-1]; e.Cause != EarlyRelease || e.During == nil || e.During.Playbook != "failover.yml" {
+		t.Errorf("%+v was during %v", e, e.During)
 	}
 }
