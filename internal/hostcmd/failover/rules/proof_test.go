@@ -73,7 +73,7 @@ func TestChooseSuccessor(t *testing.T) {
 	}
 }
 
-// The model shows that Judge is safe. These cases show that it does not refuse too much, and cover asynchronous commits.
+// The model shows that Judge is safe. These cases show that it refuses no more than it must.
 func TestJudge(t *testing.T) {
 	bStreaming := b.with(func(r *Replica) { r.HasLeft = false })
 	missing := []string{"l", "b"}
