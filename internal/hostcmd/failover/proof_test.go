@@ -92,6 +92,10 @@ func TestTheProofInQuorumMode(t *testing.T) {
 			mode: modeQuorum, sync: voterA, wantHolder: "a", wantSync: lAlone,
 			afterKey: func(f *fakeCluster) { f.beforeTransaction = func() { f.put(syncKey, lAlone) } },
 		},
+		"the leader drops a voter after Patroni has set this member's standbys": {
+			mode: modeQuorum, sync: twoVoters, afterKey: func(f *fakeCluster) { f.put(syncKey, voterA) },
+			isPromoted: true, isProved: true, wantHolder: "a", wantSync: aAlone,
+		},
 		"the key is lost just before the term is written": {
 			mode: modeQuorum, sync: voterA, wantHolder: "l", wantSync: voterA,
 			afterKey: func(f *fakeCluster) { f.beforeTransaction = func() { f.put(leaderKey, "l") } },
@@ -108,6 +112,10 @@ func TestTheProofLooksBehindPatronisWriteInModeOn(t *testing.T) {
 			mode: modeOn, sync: voterA, afterKey: func(f *fakeCluster) { f.put(syncKey, aAlone) },
 			isPromoted: true, isProved: true, wantHolder: "a", wantSync: aAlone,
 		},
+		"the leader has put its value back, and this member will have no standby": {
+			mode: modeOn, sync: voterA, afterKey: func(f *fakeCluster) { f.put(syncKey, voterA) },
+			isPromoted: true, isProved: true, wantHolder: "a", wantSync: aAlone,
+		},
 		"a leader that had no standby": {mode: modeOn, sync: lAlone, wantHolder: "a", wantSync: aAlone},
 		"another standby, which is ahead, gets the key and the former /sync": {
 			mode: modeOn, sync: voterB, afterKey: followA(101), wantHolder: "b", wantSync: voterB,
@@ -118,12 +126,12 @@ func TestTheProofLooksBehindPatronisWriteInModeOn(t *testing.T) {
 func TestOnlyAnOperatorsChoiceNeedsNoProof(t *testing.T) {
 	request := func(text string) func(f *fakeCluster) { return func(f *fakeCluster) { f.put(failoverKey, text) } }
 	cases := map[string]proofCase{
-		"a manual failover":                  {beforeKey: request(`{"member":"a"}`), isPromoted: true},
-		"one that Patroni has cleaned up":    {beforeKey: request(`{"member":"a"}`), afterKey: request(`{}`), isPromoted: true},
-		"one to another member":              {beforeKey: request(`{"member":"b"}`), afterKey: request(`{}`)},
-		"a switchover":                       {beforeKey: request(`{"leader":"l","member":"a"}`), afterKey: request(`{}`)},
-		"a forced release of another tenure": {beforeKey: func(f *fakeCluster) { f.put(releaseKey, `{"forced":true}`) }},
-		"one from before the last cleanup": {beforeKey: func(f *fakeCluster) {
+		"a manual failover":           {beforeKey: request(`{"member":"a"}`), isPromoted: true},
+		"one that is cleaned up":      {beforeKey: request(`{"member":"a"}`), afterKey: request(`{}`), isPromoted: true},
+		"one to another member":       {beforeKey: request(`{"member":"b"}`), afterKey: request(`{}`)},
+		"a switchover":                {beforeKey: request(`{"leader":"l","member":"a"}`), afterKey: request(`{}`)},
+		"a release of another tenure": {beforeKey: func(f *fakeCluster) { f.put(releaseKey, `{"forced":true}`) }},
+		"one that is long past": {beforeKey: func(f *fakeCluster) {
 			f.put(failoverKey, `{"member":"a"}`)
 			f.put(failoverKey, `{}`)
 		}},

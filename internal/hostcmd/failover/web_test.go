@@ -42,6 +42,7 @@ func TestTheHedgerGoesOnToTheEndpointThatServes(t *testing.T) {
 		"the first is silent":     {[]int{silence, 200}, 200, 1},
 		"the first has no quorum": {[]int{503, silence, 200}, 200, 2},
 		"none has a quorum":       {[]int{503, 503}, 503, 0},
+		"the first is a learner":  {[]int{400, 200}, 200, 1},
 	} {
 		h := newHedger(t, c.statuses...)
 		began := time.Now()
