@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles"
+	probes "github.com/pgrun/pgrun/roles/internal/pooling"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
@@ -132,15 +134,8 @@ func TestClientsWait(t *testing.T) {
 		h.SetUnit(modules.Unit{Name: "pgrun-release-clients.timer", LoadState: "loaded", ActiveState: "active"})
 		return "", nil
 	}, "systemd-run")
-	h.Answer(func(command modules.Command) (string, error) {
-		if strings.HasSuffix(strings.Join(command.Argv, " "), "PAUSE") {
-			if command.Deadline > 0 { // a transaction does not finish: this is how modules/local reports that
-				return "", errors.New("psql did not end within 5s")
-			}
-			return "", context.DeadlineExceeded
-		}
-		return "", nil
-	}, "/usr/lib/postgresql/17/bin/psql")
+	h.Answer(func(modules.Command) (string, error) { return "", context.DeadlineExceeded }, // PgBouncer hangs
+		"/usr/bin/pgrun", "__host", "pooler-pause")
 	h.Say("", "systemctl")
 	act := func(name string) string {
 		t.Helper()
@@ -153,11 +148,13 @@ func TestClientsWait(t *testing.T) {
 		return h.Log()
 	}
 	log := act(runner.ActionHold)
-	if armed, paused := strings.Index(log, "--on-active=30"), strings.Index(log, "-c PAUSE"); armed < 0 || paused < armed || strings.Contains(log, "exec systemctl kill") {
+	if armed, paused := strings.Index(log, "--on-active=30"), strings.Index(log, "pooler-pause"); armed < 0 ||
+		paused < armed || strings.Contains(log, "exec systemctl kill") {
 		t.Errorf("%s", log)
 	}
 	log = act(runner.ActionHold) // the run before this one died
-	if resumed, paused := strings.Index(log, "exec systemctl kill"), strings.Index(log, "-c PAUSE"); resumed < 0 || paused < resumed {
+	if resumed, paused := strings.Index(log, "exec systemctl kill"), strings.Index(log, "pooler-pause"); resumed < 0 ||
+		paused < resumed {
 		t.Errorf("%s", log)
 	}
 	release := c.Action(t, "lb1", "pgbouncer", runner.ActionRelease)
@@ -189,7 +186,7 @@ func TestAnotherPauseIsKept(t *testing.T) {
 	}, "systemd-run")
 	h.Answer(func(modules.Command) (string, error) {
 		return "", fake.Exit(1, "ERROR:  already suspended/paused")
-	}, "/usr/lib/postgresql/17/bin/psql")
+	}, "/usr/bin/pgrun", "__host", "pooler-pause")
 	target, _ := c.Target(t, "lb1", "pgbouncer", h, false)
 	err := c.Action(t, "lb1", "pgbouncer", runner.ActionHold).Do(t.Context(), target)
 	if err == nil || !strings.Contains(err.Error(), "somebody else has paused this PgBouncer") || !strings.Contains(h.Log(), "job stop pgrun-release-clients.timer") {
@@ -203,7 +200,7 @@ func TestAnotherPauseIsKept(t *testing.T) {
 	}
 }
 
-// The status explains how to end a manual pause. A pause by pgrun ends by itself.
+// The status explains how to end a manual pause. Of a pause by pgrun it says when it ends.
 func TestStatusOfAPooler(t *testing.T) {
 	c, h := inFront(t, password), newMachine("1.24.1-1")
 	h.Offer(fake.Package{Name: "postgresql-client-17", Version: "17.6-1"})
@@ -238,8 +235,34 @@ func TestStatusOfAPooler(t *testing.T) {
 		!strings.Contains(got, "systemctl kill --signal=USR2 pgbouncer.service") {
 		t.Error(got)
 	}
-	h.SetUnit(modules.Unit{Name: "pgrun-release-clients.timer", ActiveState: "active"})
+	h.SetUnit(modules.Unit{Name: timer, ActiveState: "active"})
+	started, err := h.Unit(t.Context(), timer)
+	if err != nil {
+		t.Fatal(err)
+	}
+	until := started.Started.Add(30 * time.Second).UTC().Format(time.TimeOnly)
+	if got := look(); strings.Contains(got, "somebody") || !strings.Contains(got, "until "+until+"Z at the latest") {
+		t.Error(got)
+	}
+	all, paused = "no", "0" // the timer starts before the pause
 	if got := look(); strings.Contains(got, "paused") {
 		t.Error(got)
+	}
+}
+
+func TestTheVirtualIPChecksThePoolers(t *testing.T) {
+	c := inFront(t, password)
+	listArgs := func() string {
+		view, _ := c.View(t, "lb1", "keepalived")
+		return strings.Join(probes.ListCheckArgs(view), " ")
+	}
+	for _, h := range c.Hosts[1:] {
+		h.Sections["keepalived"] = "virtual_ips: [10.0.0.20/24]"
+	}
+	if got := listArgs(); got != "pooler=10.0.0.21:6432 other-pooler=10.0.0.22:6432,10.0.0.22:5000" {
+		t.Error(got)
+	}
+	if c.Hosts[2].Groups = []string{"balancers"}; listArgs() != "" {
+		t.Errorf("as the only pooler: %s", listArgs())
 	}
 }

@@ -6,23 +6,19 @@ import (
 	"fmt"
 	"strconv"
 	"sync"
-	"time"
 
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/hostcmd/pooler"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/haproxy"
+	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
 
-const (
-	// resumeTimer is the systemd timer that resumes clients if the run does not.
-	resumeTimer = "pgrun-release-clients"
-	// pauseTimeout is how long running transactions get to finish. Longer ones are cut off, as they would be without a
-	// pooler.
-	pauseTimeout = 5 * time.Second
-)
+// resumeTimer is the systemd timer that resumes clients if the run does not.
+const resumeTimer = "pgrun-release-clients"
 
 // holdClients pauses PgBouncer: running transactions finish, and new ones wait.
 //
@@ -44,7 +40,7 @@ func (r *Role) holdClients(ctx context.Context, t *runner.Target) error {
 				if err := startResumeTimer(ctx, h, all); err != nil {
 					return err
 				}
-				return r.pauseAll(ctx, h, t.View, all)
+				return r.pauseAll(ctx, h, all)
 			},
 		}, nil
 	}})
@@ -57,11 +53,11 @@ var errForeignPause = errors.New("somebody else has paused this PgBouncer")
 var alreadyPaused = regexp.MustCompile(`already (suspended/)?paused`)
 
 // pauseAll pauses all PgBouncer processes. It fails if someone else has already paused one of them.
-func (r *Role) pauseAll(ctx context.Context, h modules.Host, v *runner.View, all []process) error {
+func (r *Role) pauseAll(ctx context.Context, h modules.Host, all []process) error {
 	var each sync.WaitGroup
 	results := make([]error, len(all))
 	for i, p := range all {
-		each.Go(func() { results[i] = r.pauseProcess(ctx, h, v, p) })
+		each.Go(func() { results[i] = r.pauseProcess(ctx, h, p) })
 	}
 	each.Wait()
 	var ours []process
@@ -78,12 +74,13 @@ func (r *Role) pauseAll(ctx context.Context, h modules.Host, v *runner.View, all
 	return errors.Join(failed, resumeProcesses(context.WithoutCancel(ctx), h, ours))
 }
 
-// pauseProcess makes new transactions wait, and waits for the running ones. The pause stays in effect even if psql
-// times out.
-func (r *Role) pauseProcess(ctx context.Context, h modules.Host, v *runner.View, p process) error {
-	ctx, cancel := context.WithTimeout(ctx, pauseTimeout)
+// pauseProcess makes new transactions wait, and waits for the running ones. A PgBouncer that does not respond serves no
+// clients either.
+func (r *Role) pauseProcess(ctx context.Context, h modules.Host, p process) error {
+	argv := program.ArgvNow(ctx, h, pooler.Pause(), p.Sockets(), strconv.Itoa(r.Port))
+	ctx, cancel := context.WithTimeout(ctx, pooler.MaxPauseTime)
 	defer cancel()
-	_, err := h.Exec(ctx, r.consoleCommand(v, p, "PAUSE"))
+	_, err := h.Exec(ctx, modules.Command{Argv: argv})
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return nil

@@ -9,12 +9,15 @@ import (
 	"io/fs"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/hostcmd/pooler"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -87,12 +90,14 @@ func processesWith(ctx context.Context, r modules.Reader, place func(process) st
 func (r *Role) reconnectCommand() string {
 	// Any output would go to Patroni's log, where it could be mistaken for pg_rewind's.
 	const silent = " >/dev/null 2>&1"
-	const command = "PGPASSFILE=/nonexistent timeout 10 psql -X -q -w -h %s -p %d -U postgres -d pgbouncer -c RECONNECT"
+	reconnect := func(sockets string) string {
+		return "timeout 10 " + program.Line(pooler.Reconnect(), sockets, strconv.Itoa(r.Port))
+	}
 	if r.Processes == 1 {
-		return fmt.Sprintf(command, first.Sockets(), r.Port) + silent
+		return reconnect(first.Sockets()) + silent
 	}
 	// Find the processes by their socket directories, because more may be running than are configured.
-	return "for sockets in " + first.Sockets() + "*; do " + fmt.Sprintf(command, "$sockets", r.Port) + "; done" + silent
+	return "for sockets in " + first.Sockets() + "*; do " + reconnect("$sockets") + "; done" + silent
 }
 
 const siblingPath = "/etc/systemd/system/pgbouncer-process@.service"

@@ -219,7 +219,9 @@ func TestClaimsOfProcesses(t *testing.T) {
 	for _, c := range view.Host.Claims {
 		units, commands = append(units, c.Units...), append(commands, c.RoleChange...)
 	}
-	if !slices.Contains(units, "pgbouncer.service") || !slices.Contains(units, sibling(2)) || len(commands) != 1 || !strings.HasPrefix(commands[0], "for sockets in /run/pgbouncer*; do ") || !strings.Contains(commands[0], "-h $sockets -p") {
+	if !slices.Contains(units, "pgbouncer.service") || !slices.Contains(units, sibling(2)) || len(commands) != 1 ||
+		!strings.HasPrefix(commands[0], "for sockets in /run/pgbouncer*; do ") ||
+		!strings.Contains(commands[0], "pooler-reconnect $sockets 6432") {
 		t.Errorf("%q, %q", units, commands)
 	}
 }

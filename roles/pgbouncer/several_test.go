@@ -36,14 +36,13 @@ func TestClientsWaitAtAllProcesses(t *testing.T) {
 			return "", nil
 		}, "systemd-run")
 		h.Answer(func(command modules.Command) (string, error) {
-			if command.Argv[6] == "/run/pgbouncer-process-2" {
+			if command.Argv[3] == "/run/pgbouncer-process-2" {
 				return "", x.second
 			}
-			return "", nil
-		}, psql)
+			return "1\n# be_id be_name srv_id srv_name srv_addr srv_op_state\n3 writes 1 db1 10.0.0.11 2 0\n", nil
+		}, "/usr/bin/pgrun")
 		h.Say("", "systemctl")
 		h.Serve("GET", "http://10.0.0.11:8008/primary", 200, `{"state":"running","role":"primary"}`)
-		h.Say("1\n# be_id be_name srv_id srv_name srv_addr srv_op_state\n3 writes 1 db1 10.0.0.11 2 0\n", "/usr/bin/pgrun")
 		act := func(action string) (string, error) {
 			h.ClearLog()
 			target, _ := c.Target(t, "lb1", "pgbouncer", h, false)
@@ -53,7 +52,8 @@ func TestClientsWaitAtAllProcesses(t *testing.T) {
 		goes := func(log, who string) bool {
 			return strings.Contains(log, who) && (who != "" || !strings.Contains(log, "exec systemctl kill"))
 		}
-		if log, err := act(runner.ActionHold); (err == nil) != (x.second == nil) || strings.Count(log, "-c PAUSE") != 2 || !goes(log, x.at) {
+		if log, err := act(runner.ActionHold); (err == nil) != (x.second == nil) ||
+			strings.Count(log, "pooler-pause") != 2 || !goes(log, x.at) {
 			t.Errorf("%s: %v\n%s", name, err, log)
 		}
 		if log, err := act(runner.ActionRelease); err != nil || !goes(log, x.release) {

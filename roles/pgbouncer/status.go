@@ -82,12 +82,13 @@ func (r *Role) readPools(ctx context.Context, o *runner.Observer) (pools []map[s
 
 // findCauses returns what keeps clients from getting through a running pooler.
 func (r *Role) findCauses(ctx context.Context, o *runner.Observer, _ error) ([]runner.Finding, error) {
-	by, err := releaseDue(ctx, o)
+	timer, err := o.Unit(ctx, resumeTimer+".timer")
 	if err != nil {
 		return nil, err
 	}
-	if by != "" { // a pause by pgrun during a leader change is not a fault, and ends by itself
-		return r.findFailedLookups(ctx, o), nil
+	if timer.Running() {
+		causes, err := r.findHold(ctx, o, timer.Started)
+		return append(causes, r.findFailedLookups(ctx, o)...), err
 	}
 	causes, err := r.findPauses(ctx, o)
 	if causes = append(causes, r.findFailedLookups(ctx, o)...); len(causes) > 0 || err != nil {
@@ -175,12 +176,10 @@ func (r *Role) findPausesOf(ctx context.Context, o *runner.Observer, p process) 
 	f := runner.Finding{
 		Code: fault.PoolerPaused, Object: unitName, Layer: runner.LayerClients, Kind: runner.FaultCause, Broken: true,
 	}
-	for _, row := range state {
-		if row["key"] == "paused" && row["value"] == "yes" {
-			f.Stops, f.Harm = poolerAbilities(o.View), "all clients of PgBouncer wait"
-			return []runner.Finding{f.Cure("somebody paused PgBouncer",
-				whenDone.RunOn(o.Host.Name, "sudo "+strings.Join(resumeCommand([]process{p}), " ")))}, nil
-		}
+	if isPaused(state) {
+		f.Stops, f.Harm = poolerAbilities(o.View), "all clients of PgBouncer wait"
+		return []runner.Finding{f.Cure("somebody paused PgBouncer",
+			whenDone.RunOn(o.Host.Name, "sudo "+strings.Join(resumeCommand([]process{p}), " ")))}, nil
 	}
 	databases, err := r.showTable(ctx, o, p, databasesTable)
 	if err != nil {

@@ -11,11 +11,12 @@ import (
 
 // Check returns the health check that keepalived runs every second. Its arguments are SOCKET [ADDRESS:PORT...], where
 // the addresses are the write ports of the other load balancers. The check fails, without output, if the local HAProxy
-// does not respond. It also fails if another load balancer reaches the leader but the local HAProxy does not.
+// does not respond. It also fails if another load balancer reaches the leader but the local HAProxy does not. With
+// [OwnPoolerArg] and [OtherPoolerArg], it fails if the local PgBouncer does not respond and another balancer serves.
 func Check() helper.Command { return helper.Command{Name: "haproxy-check", Needs: 1, Run: runCheck} }
 
 func runCheck(_ context.Context, args []string, _ helper.Stdio) (int, error) {
-	if isHealthy(args[0], args[1:]) {
+	if poolers, others := splitPoolers(args[1:]); isHealthy(args[0], others) && !poolers.isOtherBetter() {
 		return 0, nil
 	}
 	return 1, nil

@@ -28,13 +28,15 @@ var metaData string
 func Agent() helper.Command { return helper.Command{Name: "haproxy-ocf", Needs: 2, Run: runAgent} }
 
 func runAgent(_ context.Context, args []string, std helper.Stdio) (int, error) {
-	return agent{"/run/resource-agents/pgrun-haproxy", args[1], args[2:], time.Sleep}.runAction(args[0], std)
+	poolers, others := splitPoolers(args[2:])
+	return agent{"/run/resource-agents/pgrun-haproxy", args[1], others, poolers, time.Sleep}.runAction(args[0], std)
 }
 
 type agent struct {
 	started string // a file that exists while the resource is started
 	socket  string
 	others  []string
+	poolers poolers
 	sleep   func(time.Duration)
 }
 
@@ -56,7 +58,10 @@ func (a agent) runAction(action string, std helper.Stdio) (int, error) {
 		if _, err := os.Stat(a.started); err != nil {
 			return notRunning, nil
 		}
-		return 0, a.runMonitor()
+		if err := a.runMonitor(); err != nil {
+			return 0, err
+		}
+		return 0, a.checkPooler()
 	case "meta-data":
 		fmt.Fprint(std.Out, metaData)
 	case "validate-all":
@@ -76,6 +81,19 @@ func (a agent) checkAlive() error {
 		return nil
 	}
 	return errors.New("ocf-exit-reason:HAProxy does not respond")
+}
+
+// checkPooler fails if two consecutive checks find that another balancer's PgBouncer should get the clients. systemd
+// restarts a crashed PgBouncer in between.
+func (a agent) checkPooler() error {
+	if !a.poolers.isOtherBetter() {
+		return nil
+	}
+	a.sleep(2 * time.Second)
+	if !a.poolers.isOtherBetter() {
+		return nil
+	}
+	return errors.New("ocf-exit-reason:PgBouncer does not respond, but that of another balancer does")
 }
 
 // runMonitor implements the OCF "monitor" action. It retries a failed check, because load balancers do not all detect a

@@ -38,8 +38,8 @@ func TestAgent(t *testing.T) {
 			asked++
 			return c.answers[min(asked, len(c.answers))-1]
 		})
-		code, err := agent{started, socket, []string{other}, func(d time.Duration) { slept += d }}.runAction(c.action,
-			helper.Stdio{})
+		code, err := agent{started, socket, []string{other}, poolers{}, func(d time.Duration) { slept += d }}.
+			runAction(c.action, helper.Stdio{})
 		if err != nil {
 			code = max(code, 1)
 		}

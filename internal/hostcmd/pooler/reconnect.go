@@ -1,4 +1,4 @@
-// Package pooler has the helper command that replaces PgBouncer's server connections.
+// Package pooler has the helper commands that pause PgBouncer, and replace its server connections.
 package pooler
 
 import (
@@ -21,8 +21,11 @@ const (
 	loginTimeout = 5 * time.Second
 )
 
-// Reconnect returns the command "pooler-reconnect SOCKET-DIRECTORY PORT", which root runs.
-func Reconnect() helper.Command {
+// Reconnect returns the command "pooler-reconnect SOCKET-DIRECTORY PORT", which root or postgres runs.
+func Reconnect() helper.Command { return newConsoleCommand("pooler-reconnect", reconnectBetweenLogins) }
+
+// newConsoleCommand returns a command that works on the console at its arguments SOCKET-DIRECTORY PORT.
+func newConsoleCommand(name string, work func(context.Context, console) error) helper.Command {
 	run := func(ctx context.Context, args []string, _ helper.Stdio) (int, error) {
 		port, err := strconv.Atoi(args[1])
 		if err != nil {
@@ -35,9 +38,9 @@ func Reconnect() helper.Command {
 			Host: args[0], Port: port, Database: "pgbouncer", User: admin, SSLMode: "disable",
 			Dial: new(net.Dialer).DialContext,
 		}
-		return 0, login.Session(ctx, func(c *pgclient.Conn) error { return reconnectBetweenLogins(ctx, c.Query) })
+		return 0, login.Session(ctx, func(c *pgclient.Conn) error { return work(ctx, c.Query) })
 	}
-	return helper.Command{Name: "pooler-reconnect", Needs: 2, Run: run}
+	return helper.Command{Name: name, Needs: 2, Run: run}
 }
 
 // becomeAdmin is for the console's peer authentication. That user may be unable to start this binary itself.
@@ -55,22 +58,25 @@ func becomeAdmin() error {
 
 type console func(ctx context.Context, command string) (pgclient.Reply, error)
 
-// reconnectBetweenLogins waits for a moment at which PgBouncer is not logging in to the server. RECONNECT aborts such a
-// login, PgBouncer counts it as failed, and the pool then disconnects all its clients for server_login_retry.
-//
-// Bounded: by loginTimeout.
 func reconnectBetweenLogins(ctx context.Context, query console) error {
-	for end := time.Now().Add(loginTimeout); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-		pools, err := query(ctx, "SHOW POOLS")
-		if err != nil {
-			return err
-		}
-		if !hasPendingLogin(pools) {
-			break
-		}
+	if err := awaitLogins(ctx, query, loginTimeout); err != nil {
+		return err
 	}
 	_, err := query(ctx, "RECONNECT")
 	return err
+}
+
+// awaitLogins waits for a moment at which PgBouncer is not logging in to the server. RECONNECT and PAUSE abort such a
+// login, PgBouncer counts it as failed, and the pool then disconnects its clients until another login has succeeded.
+//
+// Bounded: by the timeout, after which the caller goes on.
+func awaitLogins(ctx context.Context, query console, timeout time.Duration) error {
+	for end := time.Now().Add(timeout); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+		if pools, err := query(ctx, "SHOW POOLS"); err != nil || !hasPendingLogin(pools) {
+			return err
+		}
+	}
+	return nil
 }
 
 func hasPendingLogin(pools pgclient.Reply) bool {
