@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/pgrun/pgrun/roles/internal/pooling"
 	"github.com/pgrun/pgrun/roles/virtual"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -19,6 +20,7 @@ type templateData struct {
 	RouterID, Priority int
 	Loopback           string
 	Peers              []peer
+	Poolers            []string // the arguments of the check of PgBouncer
 	First              string   // the address that is included in VRRP advertisements
 	Others             []string // the other addresses
 }
@@ -33,7 +35,7 @@ func (r *Role) buildTemplateData(v *runner.View, interfaces []virtual.Interface)
 	}
 	p := templateData{
 		Host: v.Host.Name, User: virtual.Keepalived().User, Check: virtual.Keepalived().Check, Interface: own, Address: v.Host.Address.String(),
-		RouterID: r.routerID(), Priority: r.vrrpPriority(v), Loopback: "127.0.0.1",
+		RouterID: r.routerID(), Priority: r.vrrpPriority(v), Loopback: "127.0.0.1", Poolers: pooling.ListCheckArgs(v),
 	}
 	if v.Host.Address.Is6() {
 		p.Loopback = netip.IPv6Loopback().String()

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/balancer"
+	"github.com/pgrun/pgrun/roles/internal/pooling"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/virtual"
 	"github.com/pgrun/pgrun/runner"
@@ -51,6 +52,9 @@ func agentScript(v *runner.View) string {
 		for _, endpoint := range virtual.OwnDoors(p) {
 			args = append(args, "'"+endpoint+"'") // an IPv6 address has brackets
 		}
+	}
+	for _, arg := range pooling.ListCheckArgs(v) {
+		args = append(args, "'"+arg+"'")
 	}
 	// Keep the path in the script's last line: virtual.Former recognizes pgrun's agent by that path.
 	return program.Script(balancer.Agent(), args...) +
