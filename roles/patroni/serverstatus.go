@@ -71,6 +71,8 @@ SELECT pg_catalog.json_build_object(
   THEN pg_catalog.format('"%s"', pg_catalog.current_setting('archive_command')) END,
 'replay', (SELECT pg_catalog.json_build_object('position', pg_catalog.pg_last_wal_replay_lsn(), 'pid', pid,
     'backlog', pg_catalog.pg_wal_lsn_diff(pg_catalog.pg_last_wal_receive_lsn(), pg_catalog.pg_last_wal_replay_lsn()),
+    'isrecent', pg_catalog.pg_last_xact_replay_timestamp() OPERATOR(pg_catalog.>)
+      (pg_catalog.now() OPERATOR(pg_catalog.-) '5 s'::pg_catalog.interval),
     'waits', pg_catalog.concat_ws(' ', wait_event_type, wait_event))
   FROM pg_catalog.pg_stat_get_activity(NULL) WHERE backend_type OPERATOR(pg_catalog.=) 'startup'
   AND (SELECT pg_catalog.pg_is_in_recovery())),
@@ -139,7 +141,7 @@ func (r *Role) judgeServer(ctx context.Context, o *runner.Observer, node rest.No
 	case s.Paused:
 		all = append(all, pausedReplayFinding(o.View, node))
 	default:
-		stalled, err := s.replayFindings(ctx, o)
+		stalled, err := s.Replay.findStall(ctx, o, replayState.suspectStall)
 		if all = append(all, stalled...); err != nil {
 			return all, err
 		}

@@ -76,6 +76,17 @@ sql '`+endWALSenders+"'", "pg_hba.conf rejects replication")
 		},
 		undo: func(s *scene) { s.shell(s.replica, "kill -CONT "+startup) },
 	},
+	{
+		name: "replay_hung_with_little_wal", code: "replay-stalled", facts: []string{"REPLICA", "suspended"},
+		inject: func(s *scene) {
+			s.shell(s.replica, "kill -STOP "+startup)
+			r := s.run("switchover.yml", "-e", "to="+s.replica.Name)
+			if r.Code != harness.ExitRefused || !isMatch("replay has stalled", r.Stdout+r.Stderr) {
+				s.t.Errorf("switchover.yml exits with %d:\n%s%s", r.Code, r.Stdout, r.Stderr)
+			}
+		},
+		undo: func(s *scene) { s.shell(s.replica, "kill -CONT "+startup) },
+	},
 }
 
 func (s *scene) readReplicationPassword() string {
