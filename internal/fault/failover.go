@@ -1,5 +1,12 @@
 package fault
 
+// What the inventory promises does not hold, and no host has reported why.
+const (
+	WritesImpossible  Code = "writes-impossible"
+	ReadsImpossible   Code = "reads-impossible"
+	RestoreImpossible Code = "restore-impossible"
+)
+
 // Failovers.
 const (
 	// FailoverImpossible is a cluster that would not survive the loss of its leader, against its inventory's promise.

@@ -25,7 +25,7 @@ func (r *Role) observeRoutes(ctx context.Context, o *runner.Observer) (status ru
 	if err != nil {
 		return status
 	}
-	var seen observed.Balancer
+	seen := observed.Balancer{MayRejectReads: r.ReplicasPort != 0 && !r.ReplicasFallback}
 	seen.Writes, _ = listRouted(rows, writes)
 	if seen.Reads, _ = listRouted(rows, "replicas"); r.ReplicasPort == 0 {
 		seen.Reads = seen.Writes

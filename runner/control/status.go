@@ -43,8 +43,8 @@ func (r *run) collectStatus(ctx context.Context) {
 	r.compareRecords()
 }
 
-// compareRecords reports what no single host can see: a pooled session that keeps a lock or a setting, and a failover
-// that would not work.
+// compareRecords reports what no single host can see: a pooled session that keeps a lock or a setting, and a promise
+// of the inventory that does not hold.
 func (r *run) compareRecords() {
 	r.mu.Lock()
 	records := r.compared
@@ -61,7 +61,7 @@ func (r *run) compareRecords() {
 	}
 	for _, hosts := range r.byCluster(r.plan.Hosts) {
 		cluster := r.plan.Cluster(hosts[0])
-		for _, e := range diagnosis.FindBrokenFailover(r.plan.describeLayout(cluster), byCluster[cluster], hosts) {
+		for _, e := range diagnosis.FindBrokenPromises(r.plan.describeLayout(cluster), byCluster[cluster], hosts) {
 			r.emitEvent(e)
 		}
 	}

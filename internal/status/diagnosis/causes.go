@@ -34,6 +34,7 @@ func listHostRules() table {
 		{codes(fault.PacketLoss), sharesSuspect, codes(fault.ServiceHangs).of(rolePatroni)}, // it waits for etcd
 		{codes(fault.PacketLoss), isSameHost, etcdSymptoms().with(fault.PatroniUnreachable)},
 		{codes(fault.SSHFailed), isOnlySuspect, symptoms()},
+		{lostConnections().with(fault.SSHFailed), isAnywhere, unexplained()},
 
 		{codes(fault.ForeignHost), sharesSuspect, symptoms()},
 		{codes(fault.ForeignHost), isAnywhere, codes(fault.NotInstalled, fault.FileMissing, fault.CertificateMissing,

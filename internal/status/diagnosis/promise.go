@@ -63,10 +63,11 @@ func (v views) listVoters() (voters []observed.Voter) {
 	return voters
 }
 
-// IsCompared reports whether FindPoolFaults or FindBrokenFailover needs an event.
+// IsCompared reports whether FindPoolFaults or FindBrokenPromises needs an event.
 func IsCompared(e runner.Event) bool {
 	return IsFault(e) || isRecordOf[observed.Pool](e) || isRecordOf[observed.SessionState](e) ||
-		isRecordOf[observed.Cluster](e) || isRecordOf[observed.Etcd](e) || isRecordOf[observed.Balancer](e)
+		isRecordOf[observed.Cluster](e) || isRecordOf[observed.Etcd](e) || isRecordOf[observed.Balancer](e) ||
+		isRecordOf[observed.VirtualIP](e) || isRecordOf[observed.Closed](e) || isRecordOf[observed.Archive](e)
 }
 
 func isRecordOf[T any](e runner.Event) bool {

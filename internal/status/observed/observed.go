@@ -82,6 +82,8 @@ type Balancer struct {
 	Writes, Reads []string
 	// Unreachable lists the members that would get no clients if they became the leader.
 	Unreachable []string
+	// MayRejectReads is set if the inventory keeps readers off the leader even while there is no replica.
+	MayRejectReads bool `json:",omitempty"`
 }
 
 // VirtualIP says whether the reporting host has the virtual IP.

@@ -1,0 +1,176 @@
+//go:build integration
+
+package clients
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pgrun/pgrun/integration/internal/harness"
+	"github.com/pgrun/pgrun/integration/lab"
+)
+
+// TestClientsFollow checks what does and does not end the sessions of clients at the virtual IP.
+func TestClientsFollow(t *testing.T) {
+	t.Parallel()
+	c := harness.StartLab(t, lab.Config{
+		Name: "follow", Hosts: []string{"db1", "db2", "db3", "lb1", "lb2"}, Extras: lab.Extras{Stage: "installed"},
+	})
+	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), harness.ReadExample(t, "reference")))
+	c.Site(t).Want(t, 0)
+	f := followLab{c}
+	t.Run("idle", f.logIdleCPU)
+	t.Run("Patroni is killed", func(t *testing.T) {
+		f.wantNoErrorDuring(t, "killed", func() {
+			harness.Exec(t, c.Leader(t), "systemctl", "kill", "--kill-whom=main", "--signal=KILL", "patroni")
+			c.AwaitMembers(t, time.Minute)
+		})
+	})
+	t.Run("HAProxy is reloaded", func(t *testing.T) {
+		f.wantNoErrorDuring(t, "reloaded", func() {
+			for range 3 {
+				harness.Exec(t, f.findHolder(t), "systemctl", "reload", "haproxy")
+				time.Sleep(time.Second)
+			}
+		})
+	})
+	t.Run("a switchover", func(t *testing.T) {
+		for round := range 3 {
+			writer := harness.WriteTo(t, c.Endpoint(t, 6432), fmt.Sprint("switchover", round))
+			harness.Run(t, "switchover.yml", "-i", c.Inventory()).Want(t, 0)
+			writer.AwaitWrites(t, harness.HeldGap)
+			if writer.Finish(t, "switchover", harness.HeldGap); writer.Ledger.Errors > 0 {
+				t.Errorf("%d writes failed, the last with: %v", writer.Ledger.Errors, writer.Ledger.Last)
+			}
+		}
+	})
+	t.Run("clients are held", f.checkHeldClients)
+	t.Run("the pooler is frozen", func(t *testing.T) {
+		f.checkAddressLeaves(t, "frozen", "kill --signal=STOP", "kill --signal=CONT")
+	})
+	t.Run("the pooler is stopped", func(t *testing.T) { f.checkAddressLeaves(t, "stopped", "stop", "start") })
+	t.Run("all poolers are stopped", f.checkAddressStays)
+	t.Run("no balancer has the address", f.checkLostAddress)
+}
+
+type followLab struct{ *harness.Cluster }
+
+// logIdleCPU logs what each member's Patroni uses, most of it for the checks of the two balancers.
+func (f followLab) logIdleCPU(t *testing.T) {
+	const script = `stat=/proc/$(systemctl show --value -p MainPID patroni)/stat
+before=$(awk '{print $14 + $15}' $stat); sleep 5; awk -v before=$before '{print ($14 + $15 - before) / 5}' $stat`
+	for _, name := range []string{"db1", "db2", "db3"} {
+		t.Logf("measured: Patroni on %s uses %s %% of a core", name,
+			strings.TrimSpace(harness.Exec(t, f.Host(name), "sh", "-c", script)))
+	}
+	harness.Run(t, "status", "-i", f.Inventory()).Want(t, 0)
+}
+
+func (f followLab) wantNoErrorDuring(t *testing.T, name string, event func()) {
+	writers := []*harness.Traffic{
+		harness.WriteTo(t, f.Endpoint(t, 5000), name+"_direct"), harness.WriteTo(t, f.Endpoint(t, 6432), name+"_pooled"),
+	}
+	event()
+	for _, w := range writers {
+		w.AwaitWrites(t, harness.HeldGap)
+		if w.Finish(t, name, harness.HeldGap); w.Ledger.Errors > 0 {
+			t.Errorf("%d writes failed, the last with: %v", w.Ledger.Errors, w.Ledger.Last)
+		}
+	}
+}
+
+func (f followLab) findHolder(t *testing.T) *lab.Host {
+	t.Helper()
+	for _, h := range f.Balancers() {
+		if strings.Contains(harness.Exec(t, h, "ip", "-brief", "address"), fmt.Sprintf(" %s/", f.Entry())) {
+			return h
+		}
+	}
+	t.Fatal("no balancer has the virtual IP")
+	return nil
+}
+
+// checkHeldClients leaves a pause as a killed run does. The address must stay, and status must say until when.
+func (f followLab) checkHeldClients(t *testing.T) {
+	holder := f.findHolder(t)
+	harness.Exec(t, holder, "sh", "-c", "systemd-run --collect --unit=pgrun-release-clients --on-active=30 true; "+
+		"/usr/libexec/pgrun/pgrun __host pooler-pause /run/pgbouncer 6432")
+	f.wantFault(t, "pooler-paused", "at the latest")
+	time.Sleep(8 * time.Second) // several checks
+	if now := f.findHolder(t); now.Name != holder.Name {
+		t.Errorf("the address has moved to %s", now.Name)
+	}
+	harness.Exec(t, holder, "sh", "-c", "systemctl kill --signal=USR2 pgbouncer; systemctl stop pgrun-release-clients.timer")
+	if log := harness.Exec(t, holder, "journalctl", "-u", "pgbouncer", "--since=-8s"); strings.Count(log, "nouser") > 0 {
+		t.Errorf("PgBouncer logs the checks:\n%s", log)
+	}
+}
+
+func (f followLab) wantFault(t *testing.T, code, text string) {
+	t.Helper()
+	for _, e := range harness.Run(t, "status", "-i", f.Inventory()).Want(t, 6).Events {
+		if e.Code == code && strings.Contains(e.Why, text) {
+			t.Log(e.Why)
+			return
+		}
+	}
+	t.Errorf("status has no fault %s with %q", code, text)
+}
+
+func (f followLab) checkAddressLeaves(t *testing.T, name, breaks, repairs string) {
+	const bound = 15 * time.Second
+	holder, writer := f.findHolder(t), harness.WriteTo(t, f.Endpoint(t, 6432), name)
+	harness.Exec(t, holder, "sh", "-c", "systemctl "+breaks+" pgbouncer")
+	writer.AwaitWrites(t, 3*bound)
+	writer.Finish(t, "a "+name+" pooler", bound)
+	harness.Exec(t, holder, "sh", "-c", "systemctl "+repairs+" pgbouncer")
+	f.awaitHealthy(t)
+}
+
+func (f followLab) checkAddressStays(t *testing.T) {
+	holder := f.findHolder(t)
+	stop := func(isHolder bool) {
+		for _, h := range f.Balancers() {
+			if (h.Name == holder.Name) == isHolder {
+				harness.Exec(t, h, "systemctl", "stop", "pgbouncer")
+			}
+		}
+	}
+	writer := harness.WriteTo(t, f.Endpoint(t, 5000), "unpooled")
+	stop(false)
+	stop(true)
+	time.Sleep(8 * time.Second) // several checks
+	writer.AwaitWrites(t, harness.HeldGap)
+	if writer.Finish(t, "no pooler", harness.HeldGap); writer.Ledger.Errors > 0 {
+		t.Errorf("%d writes failed, the last with: %v", writer.Ledger.Errors, writer.Ledger.Last)
+	}
+	for _, h := range f.Balancers() {
+		harness.Exec(t, h, "systemctl", "start", "pgbouncer")
+	}
+	f.awaitHealthy(t)
+}
+
+// checkLostAddress takes the holder out of the inventory while it keeps the address.
+func (f followLab) checkLostAddress(t *testing.T) {
+	name := f.findHolder(t).Name
+	inventory, err := os.ReadFile(f.Inventory())
+	harness.Must(t, err)
+	holder := regexp.MustCompile(`(?m)^ *` + name + `: \{.*\n|, ` + name + `: \{\}|` + name + `: \{\}, `)
+	harness.Must(t, os.WriteFile(f.Inventory(), holder.ReplaceAll(inventory, nil), 0o600))
+	f.wantFault(t, "writes-impossible", "no balancer has the virtual IP")
+}
+
+func (f followLab) awaitHealthy(t *testing.T) {
+	t.Helper()
+	harness.Eventually(t, time.Minute, func(context.Context) error {
+		if r := harness.Run(t, "status", "-i", f.Inventory()); r.Code != 0 {
+			return fmt.Errorf("status exits with %d", r.Code)
+		}
+		return nil
+	})
+}
