@@ -42,7 +42,7 @@ func (s *scene) setLockTimeouts(ttl, retry int) {
 // checkSameLoss checks that the diagnosis does not depend on which packets are lost.
 func (s *scene) checkSameLoss() {
 	causes := s.observe("status").listCauses()
-	if len(causes) != 1 || causes[0].Host != s.leader.Name || !isMatch(`packet loss.*switchover\.yml`, causes[0].Why) {
-		s.t.Errorf("status shows %d faults, want only packet loss on %s, with a switchover", len(causes), s.leader.Name)
+	if len(causes) != 1 || causes[0].Host != s.leader.Name || !isMatch(`packet loss.*failover\.yml`, causes[0].Why) {
+		s.t.Errorf("status shows %d faults, want only packet loss on %s, with a failover", len(causes), s.leader.Name)
 	}
 }

@@ -1,7 +1,6 @@
 package diagnosis
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/pgrun/pgrun/internal/advice"
@@ -190,14 +189,10 @@ func diagnoseState(records, ordered []runner.Event, queried []string) ([]Fault, 
 	if impact.Writes.State == runner.VerdictNo {
 		faults = v.unfoldOutage(faults)
 	}
-	leader, _ := v.findLeader()
-	holder := cmp.Or(leader.Name, v.bestView().Leader) // all requests to a lossy leader may have failed
-	for i, f := range faults {
+	for i := range faults {
 		v.urgeRestart(&faults[i].Cause)
-		if f.Cause.Finding.Code == fault.PacketLoss && f.Cause.Host == holder && len(v.layout.Members) > 1 {
-			faults[i].addAdvice(advice.Say("; or, since it is the leader, ").Run("switchover.yml"))
-		}
 	}
+	v.adviseFailover(faults, impact.Writes)
 	if _, responds := v.findMember(faults[0].Cause.Host); !responds {
 		adviseRemoval(faults, impact)
 	}

@@ -18,8 +18,8 @@ func losePackets(from, to string) runner.Event {
 
 func TestPacketLossIsOneFaultWhicheverProbesFail(t *testing.T) {
 	const want = "db1 responds only intermittently: There is packet loss between db1 and several other hosts: " +
-		"repair its network; look for errors and drops with `ip -s link` on db1; or, since it is the leader, " +
-		"run `pgrun switchover.yml`"
+		"repair its network; look for errors and drops with `ip -s link` on db1; or, to promote a replica in place of db1, " +
+		"run `pgrun failover.yml`"
 	byChance := append(missMember("db1", "db2"), breakLink("db3", "db1", 0), breakLink("db1", "lb1", 5000),
 		loseQuorum("db1", runner.FaultSymptom, "db2", "db3"), missMember("db3", "db1")[1], noWriter, failLogin("db1"))
 	for subset := range 1 << len(byChance) {
@@ -40,7 +40,7 @@ func TestLossyReplicaBlamesItselfAndHidesNothing(t *testing.T) {
 	s := newScene()
 	s.faults = list(losePackets("db2", "db1"), losePackets("db2", "db3"), stoppedTimer)
 	faults, _ := s.diagnose()
-	if len(faults) != 2 || faults[0].Cause.Host != "db2" || strings.Contains(faults[0].Cause.Why, "switchover") {
+	if len(faults) != 2 || faults[0].Cause.Host != "db2" || strings.Contains(faults[0].Cause.Why, "failover") {
 		t.Errorf("got\n%s", formatFolded(faults))
 	}
 }
@@ -58,7 +58,7 @@ func TestLossyLeaderThatNobodyHasReadIsNotLost(t *testing.T) {
 	s.killLeader()
 	s.faults = append(s.faults, losePackets("db2", "db1"))
 	faults, impact := s.diagnose()
-	if impact.Writes.State != runner.VerdictUnknown || !strings.Contains(faults[0].Cause.Why, "switchover") {
+	if impact.Writes.State != runner.VerdictUnknown || !strings.Contains(faults[0].Cause.Why, "failover") {
 		t.Errorf("got %+v\n%s", impact.Writes, formatFolded(faults))
 	}
 }
