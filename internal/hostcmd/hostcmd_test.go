@@ -45,7 +45,8 @@ func TestNamesStayAndAreDistinct(t *testing.T) {
 		known[v.Name] = true
 	}
 	for name := range strings.FieldsSeq(
-		"haproxy-command haproxy-save-state haproxy-check haproxy-ocf vrrp-hear kernel-metrics database-metrics") {
+		"haproxy-command haproxy-save-state haproxy-check haproxy-ocf vrrp-hear kernel-metrics database-metrics " +
+			"pooler-reconnect") {
 		if !known[name] {
 			t.Errorf("%s is gone", name)
 		}

@@ -85,7 +85,8 @@ func (s *scene) readRow(ctx context.Context) error {
 }
 
 func (s *scene) awaitWriteFailure() {
-	harness.Eventually(s.t, 15*time.Second, func(ctx context.Context) error {
+	const timeout = 30 * time.Second // HAProxy keeps a silent leader for 10 s
+	harness.Eventually(s.t, timeout, func(ctx context.Context) error {
 		if err := s.writeRow(ctx); err == nil {
 			return errors.New("a client can still write")
 		}

@@ -40,7 +40,7 @@ var hostRows = []Row{
 		facts: []string{"REPLICA", "lb1", blockedPort}, impact: impact{failover: impaired},
 		inject: func(s *scene) {
 			s.cutLink(s.replica, s.balancer)
-			s.awaitShell(s.balancer, "haproxy_cli 'show stat' | grep '^writes,"+s.replica.Name+",.*L4TOUT'")
+			s.awaitShell(s.balancer, "haproxy_cli 'show stat' | grep '^primary-"+s.replica.Name+",.*L4TOUT'")
 		},
 		actAdvice: openAdvice, act: func(s *scene) { s.openPorts(s.replica) },
 	},
