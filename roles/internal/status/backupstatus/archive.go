@@ -81,13 +81,24 @@ func (h Host) checkTimelines(ctx context.Context, o *runner.Observer) (status ru
 		newest := newestTimeline(info)
 		status.AddFindings(f.Cure(
 			fmt.Sprintf("the archive has timeline %d, but the leader %s is on timeline %d", newest, leader, on),
-			advice.Say("do not restart any member yet; to start a newer timeline, ").
-				RunOn(leader, "sudo patronictl -c /etc/patroni/config.yml switchover").
-				Say(fmt.Sprintf("; or, if no replica is left to take over, move the files %08X* out of pg_wal on the database "+
-					"hosts, and out of archive/%s in the repository", newest, o.Cluster))).
+			adviseOnStrayTimeline(o.Cluster, leader, members, newest)).
 			Explain("Another server was promoted. A member that starts follows the newest timeline and fails."))
 	}
 	return status, nil
+}
+
+// adviseOnStrayTimeline returns how to get past a timeline that the leader is not on. A switchover needs a replica.
+func adviseOnStrayTimeline(cluster, leader string, members rest.Snapshot, timeline int) advice.Advice {
+	for name, n := range members.Nodes {
+		if name != leader && n.Up() {
+			return advice.Say("do not restart any member yet; to start a newer timeline, ").
+				RunOn(leader, "sudo patronictl -c /etc/patroni/config.yml switchover")
+		}
+	}
+	// The next promotion reuses the number, and would take a segment for archived that has a status file.
+	return advice.Say(fmt.Sprintf("no replica runs that could start a newer timeline, so move the files %08X* out of "+
+		"archive/%s in the repository; on each database host, move them out of pg_wal, pg_wal/archive_status and "+
+		"/var/spool/pgbackrest/archive/%[2]s/out", timeline, cluster))
 }
 
 // newestTimeline returns the newest timeline that has a complete segment in the archive. It ignores timelines from
