@@ -28,7 +28,8 @@ func TestClientsFollow(t *testing.T) {
 	t.Run("Patroni is killed", func(t *testing.T) {
 		f.wantNoErrorDuring(t, "killed", func() {
 			harness.Exec(t, c.Leader(t), "systemctl", "kill", "--kill-whom=main", "--signal=KILL", "patroni")
-			c.AwaitMembers(t, time.Minute)
+			time.Sleep(2 * time.Second) // several checks fail
+			f.awaitHealthy(t)
 		})
 	})
 	t.Run("HAProxy is reloaded", func(t *testing.T) {
@@ -49,6 +50,7 @@ func TestClientsFollow(t *testing.T) {
 			}
 		}
 	})
+	t.Run("the leader is silent", f.checkSilentLeader)
 	t.Run("clients are held", f.checkHeldClients)
 	t.Run("the pooler is frozen", func(t *testing.T) {
 		f.checkAddressLeaves(t, "frozen", "kill --signal=STOP", "kill --signal=CONT")
@@ -84,10 +86,40 @@ func (f followLab) wantNoErrorDuring(t *testing.T, name string, event func()) {
 	}
 }
 
+// checkSilentLeader freezes the leader's host, whose kernel still accepts connections.
+func (f followLab) checkSilentLeader(t *testing.T) {
+	f.AwaitSyncReplica(t, "quorum_standby")
+	lost := f.Leader(t)
+	writers := map[int]*harness.Traffic{}
+	for _, port := range []int{5000, 6432} {
+		writers[port] = harness.WriteTo(t, f.Endpoint(t, port), fmt.Sprint("silent", port))
+	}
+	harness.Must(t, lost.Pause(t.Context()))
+	time.Sleep(time.Second) // for acknowledgements that are on their way
+	for _, w := range writers {
+		w.AwaitWrites(t, time.Minute)
+	}
+	harness.Must(t, lost.Unpause(t.Context()))
+	f.awaitHealthy(t)
+	promoted, err := time.Parse("2006-01-02 15:04:05.000 MST",
+		findLogEntry(t, f.Leader(t), "database system is ready to accept connections").Timestamp)
+	harness.Must(t, err)
+	for port, w := range writers {
+		w.Finish(t, fmt.Sprint("a silent leader, port ", port), time.Minute)
+		late := w.Ledger.Longest().To.Sub(promoted)
+		t.Logf("measured: first commit at port %d %.2f s after the promotion", port, late.Seconds())
+		harness.CheckGap(t, "first commit after the promotion", late, resumeBudget)
+	}
+}
+
+func (f followLab) hasAddress(t *testing.T, h *lab.Host) bool {
+	return strings.Contains(harness.Exec(t, h, "ip", "-brief", "address"), fmt.Sprintf(" %s/", f.Entry()))
+}
+
 func (f followLab) findHolder(t *testing.T) *lab.Host {
 	t.Helper()
 	for _, h := range f.Balancers() {
-		if strings.Contains(harness.Exec(t, h, "ip", "-brief", "address"), fmt.Sprintf(" %s/", f.Entry())) {
+		if f.hasAddress(t, h) {
 			return h
 		}
 	}
@@ -105,15 +137,16 @@ func (f followLab) checkHeldClients(t *testing.T) {
 	if now := f.findHolder(t); now.Name != holder.Name {
 		t.Errorf("the address has moved to %s", now.Name)
 	}
-	harness.Exec(t, holder, "sh", "-c", "systemctl kill --signal=USR2 pgbouncer; systemctl stop pgrun-release-clients.timer")
-	if log := harness.Exec(t, holder, "journalctl", "-u", "pgbouncer", "--since=-8s"); strings.Count(log, "nouser") > 0 {
+	harness.Exec(t, holder, "systemctl", "kill", "--signal=USR2", "pgbouncer")
+	harness.Exec(t, holder, "systemctl", "stop", "pgrun-release-clients.timer")
+	if log := harness.Exec(t, holder, "journalctl", "-u", "pgbouncer", "--since=-8s"); strings.Contains(log, "nouser") {
 		t.Errorf("PgBouncer logs the checks:\n%s", log)
 	}
 }
 
 func (f followLab) wantFault(t *testing.T, code, text string) {
 	t.Helper()
-	for _, e := range harness.Run(t, "status", "-i", f.Inventory()).Want(t, 6).Events {
+	for _, e := range harness.Run(t, "status", "--output", "json", "-i", f.Inventory()).Want(t, 6).Events {
 		if e.Code == code && strings.Contains(e.Why, text) {
 			t.Log(e.Why)
 			return
@@ -126,6 +159,15 @@ func (f followLab) checkAddressLeaves(t *testing.T, name, breaks, repairs string
 	const bound = 15 * time.Second
 	holder, writer := f.findHolder(t), harness.WriteTo(t, f.Endpoint(t, 6432), name)
 	harness.Exec(t, holder, "sh", "-c", "systemctl "+breaks+" pgbouncer")
+	t.Cleanup(func() { _, _ = holder.Exec(context.Background(), "sh", "-c", "systemctl "+repairs+" pgbouncer") })
+	began := time.Now()
+	harness.Eventually(t, 3*bound, func(context.Context) error {
+		if f.hasAddress(t, holder) {
+			return fmt.Errorf("%s still has the address", holder.Name)
+		}
+		return nil
+	})
+	t.Logf("measured: the address left a %s pooler after %.1f s", name, time.Since(began).Seconds())
 	writer.AwaitWrites(t, 3*bound)
 	writer.Finish(t, "a "+name+" pooler", bound)
 	harness.Exec(t, holder, "sh", "-c", "systemctl "+repairs+" pgbouncer")

@@ -10,8 +10,8 @@ import (
 )
 
 // FindBrokenPromises returns a fault for each line of the impact that is "no" against the inventory's promise, unless
-// the hosts have reported a fault. So a cluster is never healthy above such a line. events are the records and faults of
-// its hosts.
+// the hosts have reported a fault. So a cluster is never healthy above such a line. events are the records and
+// faults of its hosts.
 func FindBrokenPromises(layout observed.Layout, events []runner.Event, queried []string) []runner.Event {
 	found := FindBrokenFailover(layout, events, queried)
 	if len(found) > 0 || slices.ContainsFunc(events, IsFault) {
