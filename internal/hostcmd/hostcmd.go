@@ -45,7 +45,8 @@ func allCommands() []helper.Command {
 		region.Commands(), walscan.Commands(), clonesource.Commands(), ldapwatch.Commands(),
 		[]helper.Command{inert.Make(), prefetch.Batch(), replica.CopyLeader(), logstream.Command(),
 			memory.FitKernel(), memory.FitPatroni(), upkeep.Command(), etcdstop.Transfer(),
-			importer.InspectCommand(), importer.WorkCommand(), importer.StatusCommand(), pooler.Reconnect(), pooler.Pause()})
+			importer.InspectCommand(), importer.WorkCommand(), importer.StatusCommand(),
+			pooler.Reconnect(), pooler.Pause()})
 }
 
 // Main runs the helper command named by the first argument, and returns its exit code.

@@ -19,7 +19,7 @@ func losePackets(from, to string) runner.Event {
 func TestPacketLossIsOneFaultWhicheverProbesFail(t *testing.T) {
 	const want = "db1 responds only intermittently: There is packet loss between db1 and several other hosts: " +
 		"repair its network; look for errors and drops with `ip -s link` on db1; or, to promote a replica in place of db1, " +
-		"run `pgrun failover.yml`"
+		"run `pgrun failover.yml -e from=db1`"
 	byChance := append(missMember("db1", "db2"), breakLink("db3", "db1", 0), breakLink("db1", "lb1", 5000),
 		loseQuorum("db1", runner.FaultSymptom, "db2", "db3"), missMember("db3", "db1")[1], noWriter, failLogin("db1"))
 	for subset := range 1 << len(byChance) {
