@@ -52,13 +52,17 @@ func TestClientsFollow(t *testing.T) {
 	})
 	t.Run("the leader is silent", f.checkSilentLeader)
 	t.Run("clients are held", f.checkHeldClients)
-	t.Run("the pooler is frozen", func(t *testing.T) {
-		f.checkAddressLeaves(t, "frozen", "kill --signal=STOP", "kill --signal=CONT")
+	t.Run("a process of the pooler is frozen", func(t *testing.T) {
+		f.checkAddressLeaves(t, "frozen", "kill --signal=STOP pgbouncer", "kill --signal=CONT pgbouncer")
 	})
-	t.Run("the pooler is stopped", func(t *testing.T) { f.checkAddressLeaves(t, "stopped", "stop", "start") })
+	t.Run("the pooler is stopped", func(t *testing.T) {
+		f.checkAddressLeaves(t, "stopped", "stop "+poolerUnits, "start pgbouncer")
+	})
 	t.Run("all poolers are stopped", f.checkAddressStays)
 	t.Run("no balancer has the address", f.checkLostAddress)
 }
+
+const poolerUnits = "pgbouncer pgbouncer-process@2"
 
 type followLab struct{ *harness.Cluster }
 
@@ -101,14 +105,26 @@ func (f followLab) checkSilentLeader(t *testing.T) {
 	}
 	harness.Must(t, lost.Unpause(t.Context()))
 	f.awaitHealthy(t)
-	promoted, err := time.Parse("2006-01-02 15:04:05.000 MST",
-		findLogEntry(t, f.Leader(t), "database system is ready to accept connections").Timestamp)
-	harness.Must(t, err)
 	for port, w := range writers {
 		w.Finish(t, fmt.Sprint("a silent leader, port ", port), time.Minute)
-		late := w.Ledger.Longest().To.Sub(promoted)
-		t.Logf("measured: first commit at port %d %.2f s after the promotion", port, late.Seconds())
-		harness.CheckGap(t, "first commit after the promotion", late, resumeBudget)
+	}
+	// The first commit also depends on the replicas, so the times are taken from the logs.
+	leader, holder := f.Leader(t), f.findHolder(t)
+	promoted, err := time.Parse("2006-01-02 15:04:05.000 MST",
+		findLogEntry(t, leader, "database system is ready to accept connections").Timestamp)
+	harness.Must(t, err)
+	for line, budget := range map[string]time.Duration{
+		"Server writes/" + leader.Name + " is UP":        400 * time.Millisecond,
+		"Server writes/" + lost.Name + " is DOWN":        400 * time.Millisecond,
+		"Server pooled-checks/" + lost.Name + " is DOWN": time.Second,
+	} {
+		last := harness.Exec(t, holder, "sh", "-c", `journalctl -u haproxy -o short-unix | grep -F "$0" | tail -n 1`, line)
+		var seconds float64
+		_, err := fmt.Sscan(last, &seconds)
+		harness.Must(t, err)
+		late := time.UnixMilli(int64(seconds * 1000)).Sub(promoted)
+		t.Logf("measured: %q came %.2f s after the promotion", line, late.Seconds())
+		harness.CheckGap(t, line, late, budget)
 	}
 }
 
@@ -158,8 +174,8 @@ func (f followLab) wantFault(t *testing.T, code, text string) {
 func (f followLab) checkAddressLeaves(t *testing.T, name, breaks, repairs string) {
 	const bound = 15 * time.Second
 	holder, writer := f.findHolder(t), harness.WriteTo(t, f.Endpoint(t, 6432), name)
-	harness.Exec(t, holder, "sh", "-c", "systemctl "+breaks+" pgbouncer")
-	t.Cleanup(func() { _, _ = holder.Exec(context.Background(), "sh", "-c", "systemctl "+repairs+" pgbouncer") })
+	harness.Exec(t, holder, "sh", "-c", "systemctl "+breaks)
+	t.Cleanup(func() { _, _ = holder.Exec(context.Background(), "sh", "-c", "systemctl "+repairs) })
 	began := time.Now()
 	harness.Eventually(t, 3*bound, func(context.Context) error {
 		if f.hasAddress(t, holder) {
@@ -170,7 +186,7 @@ func (f followLab) checkAddressLeaves(t *testing.T, name, breaks, repairs string
 	t.Logf("measured: the address left a %s pooler after %.1f s", name, time.Since(began).Seconds())
 	writer.AwaitWrites(t, 3*bound)
 	writer.Finish(t, "a "+name+" pooler", bound)
-	harness.Exec(t, holder, "sh", "-c", "systemctl "+repairs+" pgbouncer")
+	harness.Exec(t, holder, "sh", "-c", "systemctl "+repairs)
 	f.awaitHealthy(t)
 }
 
@@ -179,7 +195,7 @@ func (f followLab) checkAddressStays(t *testing.T) {
 	stop := func(isHolder bool) {
 		for _, h := range f.Balancers() {
 			if (h.Name == holder.Name) == isHolder {
-				harness.Exec(t, h, "systemctl", "stop", "pgbouncer")
+				harness.Exec(t, h, "sh", "-c", "systemctl stop "+poolerUnits)
 			}
 		}
 	}

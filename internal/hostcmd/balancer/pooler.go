@@ -64,9 +64,25 @@ func (p poolers) isOtherBetter() bool {
 	return false
 }
 
-// isPoolerAlive sends a GSSENCRequest. PgBouncer declines that itself, also while it is paused or has no server.
-// After an SSLRequest it would log a failed handshake.
+// isPoolerAlive opens several connections: the kernel spreads them over PgBouncer's processes, and one frozen process
+// keeps its share of the clients waiting.
 func isPoolerAlive(address string, timeout time.Duration) bool {
+	const probes = 8
+	answers := make(chan bool, probes)
+	for range probes {
+		go func() { answers <- probePooler(address, timeout) }()
+	}
+	for range probes {
+		if !<-answers {
+			return false
+		}
+	}
+	return true
+}
+
+// probePooler sends a GSSENCRequest. PgBouncer declines that itself, also while it is paused or has no server.
+// After an SSLRequest it would log a failed handshake.
+func probePooler(address string, timeout time.Duration) bool {
 	const gssEncRequest = "\x00\x00\x00\x08\x04\xd2\x16\x30"
 	c, err := dialAndSend("tcp", address, gssEncRequest, timeout)
 	if err != nil {

@@ -2,6 +2,7 @@ package balancer
 
 import (
 	"os"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -13,6 +14,8 @@ func TestTheAddressLeavesADeadPooler(t *testing.T) {
 		return map[string]string{string([]byte{0, 0, 0, 8, 4, 210, 22, 48}): "N"}[message]
 	})
 	dead, leads := startServer(t, "tcp", alwaysAnswer("")), fakePostgres(t, "S")
+	var connections atomic.Int64
+	halfDead := startServer(t, "tcp", func(string) string { return "N"[:connections.Add(1)%2] })
 	for name, c := range map[string]struct {
 		args []string
 		code int
@@ -21,6 +24,7 @@ func TestTheAddressLeavesADeadPooler(t *testing.T) {
 		"another responds": {
 			[]string{OwnPoolerArg(dead), OtherPoolerArg(dead, leads), OtherPoolerArg(alive, leads)}, 1,
 		},
+		"one process is dead":    {[]string{OwnPoolerArg(halfDead), OtherPoolerArg(alive, leads)}, 1},
 		"all are dead":           {[]string{OwnPoolerArg(dead), OtherPoolerArg(dead, leads)}, 0},
 		"the other has no route": {[]string{OwnPoolerArg(dead), OtherPoolerArg(alive, dead)}, 0},
 		"it is alone":            {[]string{OwnPoolerArg(dead)}, 0},
