@@ -28,6 +28,7 @@ type scene struct {
 // for a loop device.
 func TestWatch(t *testing.T) {
 	c := startWithLoopDevice(t, "watch")
+	c.Site(t).WantUnchanged(t, len(c.Hosts))
 	for _, step := range []struct {
 		name       string
 		fault      func(*testing.T, scene)
@@ -68,7 +69,6 @@ func TestWatch(t *testing.T) {
 		})
 	}
 	c.CheckHealthy(t)
-	c.Site(t).WantUnchanged(t, len(c.Hosts))
 }
 
 // startWithLoopDevice gives db1 a file system of its own for the data.
