@@ -13,8 +13,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestBusyLeaderStays loads the leader's CPU and disk, takes backups, and cuts it off for a second now and then. It uses
-// rto: fast, whose limit is the shortest.
+// TestBusyLeaderStays loads the leader's CPU and disk, takes backups, and cuts it off for a second now and then. It
+// uses rto: fast, whose limit is the shortest.
 func TestBusyLeaderStays(t *testing.T) {
 	duration, err := time.ParseDuration(cmp.Or(os.Getenv("PGRUN_FAILOVER_LOAD"), "5m"))
 	harness.Must(t, err)

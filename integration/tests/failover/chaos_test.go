@@ -101,7 +101,7 @@ func runChaos(t *testing.T, release string, members int) {
 	seed := readNumber(t, "PGRUN_FAILOVER_SEED", rand.Uint64N(1e9))
 	t.Logf("PGRUN_FAILOVER_SEED=%d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
-	c := startMembers(t, release, members)
+	c := startMembers(t, "chaos-"+release+strconv.Itoa(members), release, members)
 	// Each fault comes once before any comes again.
 	firsts, seconds := random.Perm(len(leaderFaults)), random.Perm(len(failoverFaults))
 	for round := range int(readNumber(t, "PGRUN_FAILOVER_ROUNDS", 8)) {
@@ -128,13 +128,13 @@ func runChaos(t *testing.T, release string, members int) {
 }
 
 // startMembers gives two members a third host for etcd.
-func startMembers(t *testing.T, release string, members int) *cluster {
+func startMembers(t *testing.T, name, release string, members int) *cluster {
 	hosts := []string{"db1", "db2", "db3", "db4", "db5"}[:members]
 	if members == 2 {
 		hosts = append(slices.Clone(hosts), "witness")
 	}
 	c := &cluster{Cluster: harness.StartLab(t, lab.Config{
-		Name: "chaos-" + release + strconv.Itoa(members), Release: release, Ready: true, Hosts: hosts,
+		Name: name, Release: release, Ready: true, Hosts: hosts,
 	})}
 	if members == 2 {
 		c.RewriteInventory(t, "    etcd:\n      hosts:\n", "    etcd:\n      hosts:\n        witness: {}\n")

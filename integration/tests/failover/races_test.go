@@ -19,8 +19,7 @@ const program = "/usr/libexec/pgrun/pgrun"
 // TestFailoverRaces forces the races in which Patroni alone loses acknowledged commits. The watches are stopped, so
 // that only the proof and the guards of pg_ctl and pg_rewind protect the rows.
 func TestFailoverRaces(t *testing.T) {
-	c := &cluster{Cluster: harness.StartLab(t, lab.Config{Name: "races", Ready: true, Hosts: []string{"db1", "db2", "db3"}})}
-	c.Site(t).Want(t, 0)
+	c := startMembers(t, "races", "trixie", 3)
 	for _, h := range c.Hosts {
 		harness.Exec(t, h, "systemctl", "stop", "pgrun-watch")
 	}
@@ -74,14 +73,16 @@ func (c *cluster) loseCommits(t *testing.T) {
 	c.Site(t)
 	status := c.run(t, "status")
 	t.Log(status.Stdout)
-	if first := regexp.MustCompile(`\[[a-z-]+\]`).FindString(status.Stdout); status.Code == 0 || first != "[commits-lost]" {
+	first := regexp.MustCompile(`\[[a-z-]+\]`).FindString(status.Stdout)
+	if status.Code == 0 || first != "[commits-lost]" {
 		t.Fatalf("status exits with %d, and its first fault is %q", status.Code, first)
 	}
 	for _, h := range c.Hosts {
-		for directory := range strings.FieldsSeq(shell(t, h, "find /var/lib/postgresql -name COMMITS-LOST -printf '%h\\n'")) {
+		kept := shell(t, h, "find /var/lib/postgresql -name COMMITS-LOST -printf '%h\\n'")
+		for directory := range strings.FieldsSeq(kept) {
 			status.WantMentions(t, "rm -r "+directory)
-			shell(t, h, fmt.Sprintf("cd %s; /usr/lib/postgresql/%s/bin/pg_waldump $(ls 0* | head -n 1) $(ls 0* | tail -n 1) | "+
-				"grep -q 'desc: COMMIT'; rm -r %[1]s", directory, c.Postgres()))
+			shell(t, h, fmt.Sprintf("cd %s; /usr/lib/postgresql/%s/bin/pg_waldump $(ls 0* | head -n 1) "+
+				"$(ls 0* | tail -n 1) | grep -q 'desc: COMMIT'; rm -r %[1]s", directory, c.Postgres()))
 		}
 	}
 	harness.Eventually(t, time.Minute, func(context.Context) error {

@@ -196,8 +196,8 @@ func (m *member) handOver(ctx context.Context, c *cluster, to string, why releas
 	return m.write(ctx, c, puts...)
 }
 
-// isInProcedure reports whether a procedure such as a restore is rearranging the members. An import, and a major upgrade
-// that only keeps a replica for its rollback, last for days and leave the members alone.
+// isInProcedure reports whether a procedure such as a restore is rearranging the members. An import, and a major
+// upgrade that only keeps a replica for its rollback, last for days and leave the members alone.
 func (m *member) isInProcedure(ctx context.Context) (bool, error) {
 	kv, exists, err := m.etcd.Get(ctx, []byte("/pgrun/"+m.Scope+"/restore"))
 	if !exists {

@@ -84,8 +84,8 @@ const (
 	RequestForced = "forced"
 )
 
-// Request returns the command `request-failover MODE FROM TO`. It takes the leader key from FROM, and gives it to TO or,
-// if that is empty, to the best replica. See also [ExitUnproved].
+// Request returns the command `request-failover MODE FROM TO`. It takes the leader key from FROM, and gives it to TO
+// or, if that is empty, to the best replica. See also [ExitUnproved].
 func Request() helper.Command {
 	return newCommand("request-failover", 3, func(ctx context.Context, m *member, args []string) (int, error) {
 		return m.requestFailover(ctx, args[1], args[2], args[0] == RequestForced)

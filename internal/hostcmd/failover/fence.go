@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/atomicfile"
 	"github.com/pgrun/pgrun/internal/hostcmd/failover/rules"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
@@ -74,8 +75,8 @@ const changesReplication = `SELECT EXISTS (SELECT FROM pg_settings s
   WHERE name IN ('synchronous_standby_names', 'primary_conninfo') AND setting <> coalesce(
     (SELECT setting FROM pg_file_settings f WHERE f.name = s.name ORDER BY seqno DESC LIMIT 1), ''))`
 
-// checkReload returns the exit code of may-reload. It allows what leaves replication alone, whatever etcd says: renewing
-// expired certificates must not need etcd.
+// checkReload returns the exit code of may-reload. It allows what leaves replication alone, whatever etcd says:
+// renewing expired certificates must not need etcd.
 func (m *member) checkReload(ctx context.Context, timeout time.Duration) (int, error) {
 	for end := time.Now().Add(timeout); ; {
 		code, err := m.judgeReload(ctx)
@@ -111,6 +112,10 @@ func (m *member) judgeReload(ctx context.Context) (int, error) {
 		return exitUndecided, err
 	case isSuperseded:
 		return exitRefused, m.fence(ctx, c)
+	case m.hasStandbySignal() && c.holder == m.Name:
+		if err := m.dropUpstream(c); err != nil {
+			return exitUndecided, err
+		}
 	case m.hasStandbySignal():
 		if !m.mayFollow(c) {
 			return exitRefused, errors.New("pgrun: not reloading: primary_conninfo names a member that is not the leader")
@@ -127,14 +132,36 @@ func (m *member) judgeReload(ctx context.Context) (int, error) {
 // mayFollow reports whether this replica may stream from the server in the configuration that is about to be loaded.
 // Its Patroni may have chosen that server from a stale cache, after a proof has counted the replica.
 func (m *member) mayFollow(c *cluster) bool {
-	text, _ := os.ReadFile(m.PostgreSQL.DataDir + "/postgresql.conf") // the reload would fail too
-	_, rest, _ := strings.Cut(string(text), "\nprimary_conninfo = '")
-	conninfo, _, _ := strings.Cut(rest, "'\n")
-	if conninfo == "" || c.holder == m.Name {
+	_, conninfo, _ := m.cutConninfo()
+	if conninfo == "" {
 		return true
 	}
 	return slices.ContainsFunc([]string{c.holder, m.Tags.ReplicateFrom}, func(name string) bool {
 		key := c.members[name]
 		return namesServer(conninfo, key.address()) && (!isPrimaryRole(key.Role) || !c.Term.Supersedes(name, key.Timeline))
 	})
+}
+
+// dropUpstream keeps a candidate from streaming from any server but the last leader. Its reload cannot be refused,
+// since that also sets the replicas which are to confirm its commits.
+func (m *member) dropUpstream(c *cluster) error {
+	before, conninfo, after := m.cutConninfo()
+	if conninfo == "" || namesServer(conninfo, c.members[c.LastLeader()].address()) {
+		return nil
+	}
+	info, err := os.Stat(m.serverConfig())
+	if err != nil {
+		return err
+	}
+	return atomicfile.Write(m.serverConfig(), []byte(before+"\n"+after), info)
+}
+
+func (m *member) serverConfig() string { return m.PostgreSQL.DataDir + "/postgresql.conf" }
+
+// cutConninfo returns the value of primary_conninfo that Patroni has written, and the text around its line.
+func (m *member) cutConninfo() (before, conninfo, after string) {
+	text, _ := os.ReadFile(m.serverConfig()) // the reload would fail too
+	before, rest, _ := strings.Cut(string(text), "\nprimary_conninfo = '")
+	conninfo, after, _ = strings.Cut(rest, "'\n")
+	return before, conninfo, after
 }

@@ -30,3 +30,26 @@ func TestAReplicaMayFollowOnlyAHolderThatIsNotSuperseded(t *testing.T) {
 		}
 	}
 }
+
+func TestACandidateStreamsOnlyFromTheLastLeader(t *testing.T) {
+	const head, tail = "synchronous_standby_names = 'ANY 1 (a,l)'\n", "primary_slot_name = 'b'\n"
+	for upstream, isKept := range map[string]bool{"a": true, "l": false} {
+		f := newFakeCluster(t, modeQuorum, twoVoters)
+		f.put(membersPrefix+"l", `{"conn_url":"postgres://l:5432/postgres","role":"primary","timeline":1}`)
+		f.put(membersPrefix+"a", `{"conn_url":"postgres://a:5432/postgres","role":"primary","timeline":2}`)
+		f.put(termKey, `{"format":1,"leader":"a","former":"l","ended":1,"fenced":1}`)
+		b, text := f.member("b"), head+"primary_conninfo = 'user=r host="+upstream+" port=5432'\n"+tail
+		if err := os.WriteFile(b.serverConfig(), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if err := b.dropUpstream(f.read()); err != nil {
+			t.Fatal(err)
+		}
+		if !isKept {
+			text = head + tail
+		}
+		if got, _ := os.ReadFile(b.serverConfig()); string(got) != text {
+			t.Errorf("streaming from %s:\n%s", upstream, got)
+		}
+	}
+}

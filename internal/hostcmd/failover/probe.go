@@ -31,8 +31,8 @@ const (
 	cannotConnectNow = "57P03"
 )
 
-// prober observes the leader from a replica, by three probes. A session is pinged, which costs the leader almost nothing.
-// A bare connection shows that the postmaster still forks. Patroni's REST API says whether a stop is planned.
+// prober observes the leader from a replica, by three probes. A session is pinged, which costs the leader almost
+// nothing. A bare connection shows that the postmaster still forks. Patroni's REST API says whether a stop is planned.
 //
 // That a connection is established means nothing: the kernel does that for a frozen host too.
 type prober struct {

@@ -40,8 +40,8 @@ type proof struct {
 // errRefused ends a proof with a result that waiting would not change.
 var errRefused = errors.New("this member is not promoted")
 
-// prove returns nil once this member may be promoted, and has recorded that in etcd. After an error Patroni releases the
-// leader key, and the member stays out of elections for ttl.
+// prove returns nil once this member may be promoted, and has recorded that in etcd. After an error Patroni releases
+// the leader key, and the member stays out of elections for ttl.
 //
 // A member that has lost the key waits until Patroni ends the command. Patroni would otherwise remember the failure,
 // and cancel the member's next promotion for it.
@@ -101,8 +101,8 @@ func (p *proof) attempt(ctx context.Context, c *cluster) error {
 	}
 	term, sync := c.NextTerm(candidate, verdict.Outcome == rules.Proved)
 	// Patroni has derived this member's synchronous_standby_names from an earlier /sync, so these voters may not be
-	// the ones that confirm its commits.
-	if c.keys[syncKey].Revision > p.firstTenure && sync.Leader != "" {
+	// the ones that confirm its commits. Except in the mode quorum, it has emptied that setting.
+	if (c.keys[syncKey].Revision > p.firstTenure || c.settings.Mode != "quorum") && sync.Leader != "" {
 		sync = rules.Sync{Leader: p.Name}
 	}
 	isWritten, err := p.write(ctx, c, p.appendSync([]api.KeyValue{{Key: p.key(termKey), Value: marshal(term)}}, sync)...)
@@ -208,8 +208,8 @@ func (p *proof) isForced(ctx context.Context, c *cluster) (bool, error) {
 	return json.Unmarshal(kv.Value, &request) == nil && request.Member == p.Name && request.Leader == "", nil
 }
 
-// undoOwnSync gives c the voters of the last leader. Unless synchronous_mode is quorum, Patroni has replaced them by this
-// member alone before each attempt to promote it.
+// undoOwnSync gives c the voters of the last leader. Unless synchronous_mode is quorum, Patroni has replaced them by
+// this member alone before each attempt to promote it.
 func (p *proof) undoOwnSync(ctx context.Context, c *cluster) error {
 	if c.settings.Mode == "quorum" {
 		return nil

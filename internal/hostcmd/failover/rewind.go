@@ -129,7 +129,9 @@ func (m *member) hasCommit(ctx context.Context, d divergence) bool {
 	if d.fork.Timeline != d.own.Timeline { // pg_waldump reads one timeline only
 		return true
 	}
-	args := []string{"--path=" + m.walDir(), "--timeline=" + strconv.Itoa(d.own.Timeline), "--start=" + d.fork.End.String()}
+	args := []string{
+		"--path=" + m.walDir(), "--timeline=" + strconv.Itoa(d.own.Timeline), "--start=" + d.fork.End.String(),
+	}
 	// pg_waldump always fails at the end of the WAL, so only its output tells.
 	first, _ := m.command(ctx, "pg_waldump", append(args, "--limit=1")...).Output()
 	counts, _ := m.command(ctx, "pg_waldump", append(args, "--rmgr=Transaction", "--stats=record")...).Output()

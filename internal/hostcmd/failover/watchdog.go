@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// disarmWatchdog turns off a watchdog that a killed Patroni has left running, and reports whether nothing is left to do.
-// The next Patroni opens the device only as the leader, so the host would be reset although its primary is gone.
+// disarmWatchdog turns off a watchdog that a killed Patroni has left running, and reports whether nothing is left to
+// do. The next Patroni opens the device only as the leader, so the host would be reset although its primary is gone.
 func (m *member) disarmWatchdog(ctx context.Context) (isDone bool) {
 	name := path.Base(m.Watchdog.Device)
 	if name == "watchdog" { // an alias

@@ -5,6 +5,9 @@ package rules
 
 // moveWatch is takeKey and requestFailover, at any moment: the leader may be in perfect health.
 func (x *mover) moveWatch(m id) {
+	if x.has(noRelease) {
+		return
+	}
 	if x.from.holder == nobody || x.from.holder == m || x.from.left.faults == 0 || x.has(noProof) {
 		return
 	}
@@ -53,7 +56,14 @@ func (x *mover) mayReload(m id, own *server) bool {
 	case own.isPrimary:
 		return !x.isSuperseded(m)
 	default:
-		return holder == m && x.has(ownKey) || own.plan.source == holder && !x.isSuperseded(holder)
+		return holder == m || own.plan.source == holder && !x.isSuperseded(holder)
+	}
+}
+
+// dropUpstream is that of may-reload.
+func (x *mover) dropUpstream(m id, own *server) {
+	if x.from.holder == m && own.plan.source != findID(x.rules.LastLeader()) && !x.has(noGuard) {
+		own.plan.source = nobody
 	}
 }
 
@@ -86,7 +96,7 @@ func (x *mover) moveProof(m id, own *server) {
 	switch verdict := read.Judge(candidate, others); {
 	case verdict.Outcome == Proved || verdict.Outcome == Unprovable:
 		term, sync := read.NextTerm(candidate, verdict.Outcome == Proved)
-		if own.isSyncChanged {
+		if own.isSyncChanged || !x.isQuorum {
 			sync = Sync{Leader: candidate.Name}
 		}
 		x.take(m, "has its proof, and writes the term", nobody, func(s *state, own *server) {

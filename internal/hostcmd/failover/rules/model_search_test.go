@@ -25,14 +25,14 @@ const (
 	earlyPosition                     // a voter's position counts although it was read before the voter left
 	noRewrite                         // the handover and the proof leave /sync alone
 	noReturn                          // no former leader makes the key again
+	noRelease                         // early_failover is off, so the key only expires
 
 	// The known limits. Each lets a replica that a proof has counted return to a leader that has been replaced.
 
 	restarts   // a replica starts meanwhile, which no guard precedes
 	lateReload // a replica stands still between may-reload and the reload
-	ownKey     // a replica is given the key just before its reload, which may-reload then allows
 
-	knownLimits = restarts | lateReload | ownKey
+	knownLimits = restarts | lateReload
 )
 
 func (m model) has(v variant) bool { return m.variant&v != 0 }

@@ -201,10 +201,15 @@ func (x *mover) moveReload(m id, own *server) {
 			own.task = reloading
 			if own.isPrimary {
 				x.restoreSync(s, m)
+			} else {
+				x.dropUpstream(m, own)
 			}
 		})
 	default:
-		x.take(m, "passes may-reload, and reloads", nobody, reload)
+		x.take(m, "passes may-reload, and reloads", nobody, func(s *state, own *server) {
+			x.dropUpstream(m, own)
+			reload(s, own)
+		})
 	}
 }
 

@@ -76,11 +76,11 @@ func TestEachMutationLosesACommit(t *testing.T) {
 		"no rewrite of /sync, no guard": unguarded,
 	}
 	if isLarge {
-		models["limit: a restart"] = model{3, modeQuorum, 1, budget{1, 3, 0, 1}, restarts}
-		models["limit: a late reload"] = model{3, modeQuorum, 1, budget{1, 2, 0, 2}, lateReload}
+		// None of the known limits needs the early release.
+		models["limit: a restart"] = model{3, modeQuorum, 1, budget{1, 3, 0, 1}, restarts | noRelease}
+		models["limit: a late reload"] = model{3, modeQuorum, 1, budget{1, 2, 0, 2}, lateReload | noRelease}
 		// A promotion ends late, on a timeline that looks the newest. The member is fenced, and later wins as a replica.
-		models["limit: a late promotion"] = model{2, modeQuorum, 1, budget{1, 3, 1, 3}, 0}
-		models["limit: a reload with the key"] = model{3, modeQuorum, 1, budget{1, 3, 0, 1}, ownKey}
+		models["limit: a late promotion"] = model{2, modeQuorum, 1, budget{1, 3, 1, 3}, noRelease}
 	}
 	for name, m := range models {
 		t.Run(name, func(t *testing.T) {

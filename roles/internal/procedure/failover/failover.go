@@ -1,5 +1,6 @@
 // Package failover is the procedure of failover.yml. One replica takes the leader key in etcd, as the watch would, and
-// the proof in Patroni's pre_promote does the rest. So the procedure needs nothing from the leader, and stores no state.
+// the proof in Patroni's pre_promote does the rest. So the procedure needs nothing from the leader, and stores no
+// state.
 package failover
 
 import (

@@ -45,7 +45,8 @@ func EnsureWrappers(bin string, major int) []modules.Module {
 fi
 exec ` + bin + `/pg_ctl "$@"
 `},
-		modules.File{Path: paths["pg_rewind"], Attributes: modules.Root(0o755), Content: header + `if [ "$1" != --help ]; then
+		modules.File{Path: paths["pg_rewind"], Attributes: modules.Root(0o755), Content: header +
+			`if [ "$1" != --help ]; then
   ` + program.Line(failover.MayRewind()) + `
   [ $? -ne 3 ] || exit 1
 fi
