@@ -113,17 +113,7 @@ func endPooledWait(socket, state string) {
 // the configuration, because the saved values would override the new ones.
 func stillConfigured(state, config string) string {
 	const backend, name, address, port, checkPort, checkAddress, agentPort, columns = 1, 3, 4, 18, 21, 22, 24, 25
-	checkPorts, section := map[string]string{}, ""
-	for line := range strings.Lines(config) {
-		switch f := strings.Fields(line); {
-		case len(f) == 2 && (f[0] == "listen" || f[0] == "backend"):
-			section = f[1]
-		case len(f) >= 6 && f[0] == "server" && f[3] == "check": // server NAME ADDRESS:PORT check port PORT
-			checkPorts[section+" "+f[1]+" "+f[2]] = f[5]
-		case len(f) == 4 && f[0] == "server" && f[3] == "check": // through a Unix socket
-			checkPorts[section+" "+f[1]+" "+f[2]] = "0"
-		}
-	}
+	checkPorts := parseCheckPorts(config)
 	var kept strings.Builder
 	for line := range strings.Lines(state) {
 		f := strings.Fields(line)
@@ -142,4 +132,20 @@ func stillConfigured(state, config string) string {
 		}
 	}
 	return kept.String()
+}
+
+// parseCheckPorts returns the port of each checked server, by "BACKEND NAME ADDRESS:PORT".
+func parseCheckPorts(config string) map[string]string {
+	checkPorts, section := map[string]string{}, ""
+	for line := range strings.Lines(config) {
+		switch f := strings.Fields(line); {
+		case len(f) == 2 && (f[0] == "listen" || f[0] == "backend"):
+			section = f[1]
+		case len(f) >= 6 && f[0] == "server" && f[3] == "check": // server NAME ADDRESS:PORT check port PORT
+			checkPorts[section+" "+f[1]+" "+f[2]] = f[5]
+		case len(f) == 4 && f[0] == "server" && f[3] == "check": // through a Unix socket
+			checkPorts[section+" "+f[1]+" "+f[2]] = "0"
+		}
+	}
+	return checkPorts
 }
