@@ -2,6 +2,7 @@ package etcd
 
 import (
 	"context"
+	"path"
 	"slices"
 	"time"
 
@@ -43,17 +44,17 @@ func (r *Role) checkRebuild(ctx context.Context, t *runner.Target) error {
 	if err := m.checkDataDir(ctx, t); err != nil {
 		return err
 	}
-	needed := []string{dropIn}
+	needed := []string{"/usr/bin/etcd", path.Dir(configPath)}
 	if m.usesTLS() {
 		needed = append(needed, pki.CertificatePath(Name))
 	}
-	for _, path := range needed {
-		file, err := modules.Lookup(ctx, t, path)
+	for _, name := range needed {
+		file, err := modules.Lookup(ctx, t, name)
 		if err != nil {
 			return err
 		}
 		if file == nil {
-			return runner.Refusing("etcd is not installed on %s", m.me.Name).Because("%s is missing", path).
+			return runner.Refusing("etcd is not installed on %s", m.me.Name).Because("%s is missing", name).
 				Next("to install it, run `pgrun site.yml`, which stops before it would bootstrap etcd").
 				Next("then run %s", rebuildstate.Command(without...))
 		}

@@ -3,6 +3,7 @@
 package members
 
 import (
+	"context"
 	"regexp"
 	"slices"
 	"strconv"
@@ -118,7 +119,11 @@ func (l *lostEtcdLab) loseEtcdAndLeader(t *testing.T) {
 	l.checkRows(t, replicas...)
 
 	// The host comes back with the old etcd, and as a primary on the old timeline.
-	harness.Must(t, l.Start(t.Context(), leader))
+	harness.Must(t, leader.PowerOn(t.Context())) // its boot does not finish while its etcd waits for a quorum
+	harness.Eventually(t, time.Minute, func(ctx context.Context) error {
+		_, err := leader.Exec(ctx, "sh", "-c", "systemctl is-active etcd | grep activating")
+		return err
+	})
 	l.insertRows(t, replicas[1])
 	harness.Exec(t, leader, "sh", "-c",
 		"systemctl stop etcd && mv /var/lib/etcd/*/member /var/lib/pgrun/etcd-*.json /root")
@@ -141,15 +146,15 @@ func TestLostEtcdHost(t *testing.T) {
 	harness.SQL(t, c.Leader(t), "create table kept (n int)")
 	l.insertRows(t, c.Leader(t))
 
-	// After their reboot, the Patronis wait for etcd with their ports closed.
-	harness.Must(t, c.Host("vote1").Kill(t.Context()))
-	for _, h := range c.Databases() {
-		harness.Must(t, h.Kill(t.Context()))
-		harness.Must(t, c.Start(t.Context(), h))
-	}
+	harness.Exec(t, c.Host("vote1"), "systemctl", "stop", "etcd")
 	harness.WriteFile(t, c.Inventory(), c.Here(inventory("vote2")))
 	l.run(t, harness.ExitRefused, rebuildEtcd()...).WantOutput(t, "etcd is not installed on vote2")
-	l.run(t, harness.ExitRefused, "site.yml").WantOutput(t, "no member of etcd has data, but PostgreSQL on db")
+	l.run(t, harness.ExitRefused, "site.yml").WantOutput(t, "if the old etcd is lost for good")
+	for _, h := range c.Databases() {
+		harness.Exec(t, h, "systemctl", "stop", "patroni")
+	}
+	const exitFailed = 2 // the database hosts fail for the lack of etcd
+	l.run(t, exitFailed, "site.yml").WantOutput(t, "no member of etcd has data, but PostgreSQL on db")
 	killer := harness.Killer{Hit: map[string]bool{}}
 	for isKilled := true; isKilled; {
 		r, at := killer.Run(t, true, append(rebuildEtcd(), "-i", c.Inventory())...)

@@ -48,6 +48,8 @@ type Decision struct {
 	Why            string
 
 	refusal *runner.Refusal // the structured form of Why
+	// isCommon marks a refusal that the other members reach too, once they have seen this host.
+	isCommon bool
 }
 
 // decideStart decides how a member without data starts. When in doubt it refuses, since not starting cannot lose data.
@@ -213,17 +215,23 @@ func (q Question) bootstrapNew() Decision {
 }
 
 func (q Question) refuseRecord(host, id string) Decision {
-	return refusalDecision(runner.Refusing("%s was a member of etcd cluster %s, but its data is gone", host, id).
+	return commonRefusal(runner.Refusing("%s was a member of etcd cluster %s, but its data is gone", host, id).
 		Because("a new cluster would lose track of the PostgreSQL leader").
 		Next("bring back the members that have the data, or restore a snapshot").
 		Next("or, if the old cluster is permanently gone, run %s", rebuildstate.Command()))
 }
 
 func refuseDatabases(host string) Decision {
-	return refusalDecision(runner.Refusing("no member of etcd has data, but PostgreSQL on %s has", host).
+	return commonRefusal(runner.Refusing("no member of etcd has data, but PostgreSQL on %s has", host).
 		Because("with an empty etcd, the member that starts first would become the leader, even if it lacks commits").
 		Next("if a disk of etcd is missing, mount it, and run this again").
 		Next("or, to rebuild etcd and start the member with the newest data first, run %s", rebuildstate.Command()))
+}
+
+func commonRefusal(r *runner.Refusal) Decision {
+	d := refusalDecision(r)
+	d.isCommon = true
+	return d
 }
 
 func refusalDecision(r *runner.Refusal) Decision {

@@ -79,7 +79,7 @@ func (d *discovery) run(ctx context.Context, h modules.Host) error {
 			return err
 		}
 	}
-	if d.decision.Verdict == Found || d.decision.Verdict == refuse && (d.Record != "" || len(d.Databases) > 0) {
+	if d.decision.Verdict == Found || d.decision.isCommon {
 		return d.keepAnnouncing(ctx, h)
 	}
 	return nil

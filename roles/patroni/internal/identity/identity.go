@@ -46,7 +46,9 @@ func Compare(observed, wanted Identity) error {
 			Because("a different etcd has no leader key, so a member that restarts would become a second leader").
 			Next("add these hosts back to the group, alongside the new ones, and run `pgrun site.yml`").
 			Next("remove the old hosts from etcd one at a time, with `pgrun remove-node.yml -t etcd -e host=NAME`").
-			Next("or, if it is the same etcd at another address, " + stopAll)
+			Next("or, if it is the same etcd at another address, " + stopAll).
+			Next("or, if the old etcd is lost for good, do the same, which installs etcd, and then run " +
+				"`pgrun rebuild-etcd.yml`")
 	case hasChanged(observed.RestPort, wanted.RestPort):
 		return runner.Refusing("Patroni's REST API listens here on port %d, but patroni.rest_port is %d", observed.RestPort,
 			wanted.RestPort).
