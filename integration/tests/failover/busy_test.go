@@ -26,7 +26,8 @@ func TestBusyLeaderStays(t *testing.T) {
 	c.RewriteInventory(t, "rto: norm", "rto: fast")
 	c.Site(t).Want(t, 0)
 	leader, _ := c.settle(t)
-	timeline := harness.SQL(t, leader, "select substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)")
+	const readTimeline = "select substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)"
+	timeline := harness.SQL(t, leader, readTimeline)
 	shell(t, leader, "runuser -u postgres -- pgbench --quiet --initialize --scale=10 app")
 	for name, load := range map[string]string{
 		"pgbench": "while :; do runuser -u postgres -- pgbench --no-vacuum --client=8 --rate=200 --time=60 app; done",
@@ -40,17 +41,17 @@ func TestBusyLeaderStays(t *testing.T) {
 	for end := time.Now().Add(duration); time.Now().Before(end); backups++ {
 		c.run(t, "backup.yml", "-e", "type=full").Want(t, 0)
 		for range 4 {
-			heal := filter(t, leader, "INPUT", "!", "-i", "lo", "-j", "DROP")
-			hold(t, time.Second)
-			heal()
+			c.cutForASecond(t, leader)
 			hold(t, 30*time.Second)
 			cuts++
+			if c.Leader(t) != leader {
+				t.Fatalf("%s is no longer the leader", leader.Name)
+			}
 		}
 		load, _ := os.ReadFile("/proc/loadavg")
 		t.Logf("%d backups, %d cuts, load %s", backups+1, cuts, load)
 	}
-	if now := c.Leader(t); now != leader ||
-		harness.SQL(t, leader, "select substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)") != timeline {
-		t.Errorf("the leader changed from %s on timeline %s to %s", leader.Name, timeline, now.Name)
+	if now := harness.SQL(t, leader, readTimeline); now != timeline {
+		t.Errorf("the timeline changed from %s to %s", timeline, now)
 	}
 }

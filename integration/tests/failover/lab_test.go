@@ -197,6 +197,12 @@ func filter(t *testing.T, h *lab.Host, chain string, rule ...string) (heal func(
 	return heal
 }
 
+// cutForASecond runs on the host, since starting a command from outside can take another second.
+func (c *cluster) cutForASecond(t *testing.T, h *lab.Host) {
+	t.Helper()
+	shell(t, h, fmt.Sprintf("ip rule add to %s blackhole; sleep 1; ip rule del to %[1]s blackhole", c.Subnet))
+}
+
 func listAddresses(hosts ...*lab.Host) string {
 	var list []string
 	for _, h := range hosts {

@@ -130,9 +130,7 @@ func killPatroni(t *testing.T, s scene) {
 
 func cutBriefly(t *testing.T, s scene) {
 	for range 10 {
-		heal := filter(t, s.leader, "INPUT", "!", "-i", "lo", "-j", "DROP")
-		hold(t, time.Second)
-		heal()
+		s.cutForASecond(t, s.leader)
 		hold(t, 2*time.Second)
 	}
 }
