@@ -79,8 +79,9 @@ func TestFlagsFollowFromThePlaybooks(t *testing.T) {
 			unlimited = append(unlimited, name)
 		}
 	}
-	if got := strings.Join(consenting, " "); got != "backup-expire.yml destroy.yml drill.yml import-switchover.yml "+
-		"import-undo.yml major-upgrade-undo.yml major-upgrade.yml rebuild-etcd.yml recover-quorum.yml restore.yml" {
+	if got := strings.Join(consenting, " "); got != "backup-expire.yml destroy.yml drill.yml failover.yml "+
+		"import-switchover.yml import-undo.yml major-upgrade-undo.yml major-upgrade.yml rebuild-etcd.yml "+
+		"recover-quorum.yml restore.yml" {
 		t.Errorf("with consent: %s", got)
 	}
 	if got := strings.Join(unlimited, " "); got != "bundle.yml region-failover.yml region-rejoin.yml "+

@@ -78,8 +78,8 @@ func TestWhichBuiltInsNeedConsent(t *testing.T) {
 			}
 		}
 	}
-	if got, want := strings.Join(required, " "), "backup-expire destroy drill import-switchover import-undo "+
-		"major-upgrade-undo major-upgrade rebuild-etcd recover-quorum region-failover region-rejoin "+
+	if got, want := strings.Join(required, " "), "backup-expire destroy drill failover import-switchover "+
+		"import-undo major-upgrade-undo major-upgrade rebuild-etcd recover-quorum region-failover region-rejoin "+
 		"restore"; got != want {
 		t.Errorf("required: %s", got)
 	}
