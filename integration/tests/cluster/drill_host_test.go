@@ -25,8 +25,8 @@ func TestDrillHost(t *testing.T) {
 		name string
 		do   func(*testing.T, *harness.Cluster)
 	}{
-		{"host", drillStep("host", earlyGapFast)},
-		{"leader", drillStep("leader", earlyGapFast)},
+		{"host", drillStep("host", harness.LostFast)},
+		{"leader", drillStep("leader", harness.LostFast)},
 		{"pgrun dies, with a firewall", killDrillDuringSilence},
 		{"virtual IP", drillHostsWithVirtualIP},
 	} {
@@ -85,7 +85,7 @@ func killDrillDuringSilence(t *testing.T, c *harness.Cluster) {
 	if members := c.AwaitMembers(t, 3*time.Minute); lab.Leader(members).Name == leader.Name {
 		t.Errorf("no failover happened: %+v", members)
 	}
-	w.Finish(t, "drill --kill host, and pgrun is killed", earlyGapFast)
+	w.Finish(t, "drill --kill host, and pgrun is killed", harness.LostFast)
 	awaitNoDrillLeft(t, c)
 	c.RunAfterUnlock(t).WantUnchanged(t, len(c.Hosts))
 }
@@ -128,7 +128,7 @@ func drillHostsWithVirtualIP(t *testing.T, c *harness.Cluster) {
 		r.Want(t, findDrillExitCode(collectFigures(r)))
 		t.Logf("measured: the leader holds the address: %t; %v", isHolder, collectFigures(r))
 		w.AwaitWrites(t, 10*time.Second)
-		w.Finish(t, "drill --kill host on a balancer", earlyGapFast)
+		w.Finish(t, "drill --kill host on a balancer", harness.LostFast)
 		if now := findHolder(); (now != holder) != isHolder {
 			t.Errorf("%s had the address, and now %s has it", holder.Name, now.Name)
 		}

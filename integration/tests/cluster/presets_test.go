@@ -21,16 +21,10 @@ type preset struct {
 	isEarly            bool // the watch releases the leader key
 }
 
-// The budgets for a lost leader whose key the watch releases.
-const (
-	earlyGapFast = 5 * time.Second
-	earlyGapNorm = 8 * time.Second
-)
-
 // rtoPresets returns all presets except fast, which the other tests use.
 func rtoPresets() []preset {
 	return []preset{
-		{"norm", "on", "sync_standby", 30, earlyGapNorm, true},
+		{"norm", "on", "sync_standby", 30, harness.LostNormEarly, true},
 		{"safe", "quorum", "quorum_standby", 60, harness.LostSafe, false},
 		{"wide", "off", "replica", 120, harness.LostWide, false},
 	}
