@@ -120,8 +120,8 @@ systemctl start patroni`)
 	{
 		// Patroni keeps its own connection, and so notices nothing.
 		name: "postmaster_hung", source: "https://github.com/patroni/patroni/issues/1371",
-		facts:    []string{"LEADER", "postgres|postmaster", `hung|hangs|stopped|frozen|(not|no) (answer|respon|accept)`},
-		failsRun: true, impact: impact{writes: no},
+		facts:  []string{"LEADER", "postgres|postmaster", `hung|hangs|stopped|frozen|(not|no) (answer|respon|accept)`},
+		impact: impact{writes: no}, isStatusOnly: true, // the watch would fail over during site.yml
 		inject: func(s *scene) {
 			s.shell(s.leader, "kill -STOP $(head -1 $data/postmaster.pid)")
 			s.shell(s.balancer, poolerConsole+"RECONNECT")
