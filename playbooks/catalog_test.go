@@ -42,6 +42,8 @@ func builtInCatalog() Catalog {
 		{Name: "patroni", Group: "postgres", Actions: []CatalogAction{
 			all("locales"), all("rotatable"), all("complete"), all("slots"),
 			all("check"), all("ready"), all("healthy"), all("recovered"), all("open-drill"), one("drill"), all("close-drill"), all("verify"), all("admit"), all("download"), {Name: "restart", OneByOne: true, Takes: []string{"force", "since"}},
+			{Name: "failover-check", Takes: []string{"from", "to", "force"}},
+			{Name: "failover", Takes: []string{"from", "to", "force"}},
 			one("pause"), {Name: "resume", OneByOne: true, Takes: []string{"force"}}, one("reinit"),
 			{Name: "switchover", OneByOne: true, Takes: []string{"to", "force"}}, one("upgrade"), all("close"), all("prove"),
 			all("removable"), one("yield"), one("leave"), all("forget"),

@@ -11,7 +11,7 @@
 # Manual: docs/failover.md#fail-over-by-hand
 # Purpose: Recover, and change region
 
-- name: find the leader
+- name: check which member is the leader
   hosts: postgres
   roles: [{role: patroni, action: failover-check, with: [from, to, force]}]
 

@@ -31,6 +31,7 @@ const inventory = `all:
       vars:
         patroni:
           rto: fast
+          early_failover: off # a broken leader stays, so that status can be asked about it
           superuser_password: !file secrets/superuser
           replication_password: !file secrets/replication
           rewind_password: !file secrets/rewind

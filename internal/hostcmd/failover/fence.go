@@ -71,9 +71,10 @@ const (
 )
 
 // pg_file_settings reads the files without applying them.
-const changesReplication = `SELECT EXISTS (SELECT FROM pg_settings s
-  WHERE name IN ('synchronous_standby_names', 'primary_conninfo') AND setting <> coalesce(
-    (SELECT setting FROM pg_file_settings f WHERE f.name = s.name ORDER BY seqno DESC LIMIT 1), ''))`
+const changesReplication = `SELECT EXISTS (SELECT FROM pg_catalog.pg_settings s
+  WHERE name OPERATOR(pg_catalog.=) ANY ('{synchronous_standby_names,primary_conninfo}')
+    AND setting OPERATOR(pg_catalog.<>) coalesce((SELECT setting FROM pg_catalog.pg_file_settings f
+      WHERE f.name OPERATOR(pg_catalog.=) s.name ORDER BY seqno DESC LIMIT 1), ''))`
 
 // checkReload returns the exit code of may-reload. It allows what leaves replication alone, whatever etcd says:
 // renewing expired certificates must not need etcd.

@@ -71,8 +71,9 @@ func (m *member) prepareRewind(ctx context.Context) (int, error) {
 }
 
 // pg_rewind's role may read files. pg_walfile_name gives the timeline before the first checkpoint on it too.
-const readSourceHistory = `SELECT timeline, convert_from(pg_read_binary_file('pg_wal/' || timeline || '.history', 0,
-  1048576, true), 'SQL_ASCII') FROM substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8) timeline`
+const readSourceHistory = `SELECT timeline, pg_catalog.convert_from(pg_catalog.pg_read_binary_file(
+    pg_catalog.concat('pg_wal/', timeline, '.history'), 0, 1048576, true), 'SQL_ASCII')
+  FROM pg_catalog.substr(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()), 1, 8) timeline`
 
 func (m *member) findDivergence(ctx context.Context, leader string) (d divergence, source wal.History, err error) {
 	login, err := newLogin(leader, m.PostgreSQL.Authentication.Rewind)

@@ -83,9 +83,9 @@ func (m *member) isReplayStopped() bool {
 type replayWatch struct{ first wal.LSN }
 
 // The last record of a lost leader may be incomplete, so a replay can be finished before the received position.
-const isReplayIdle = `SELECT pg_is_wal_replay_paused() OR EXISTS (SELECT FROM pg_stat_activity
-  WHERE backend_type = 'startup' AND wait_event IN ('RecoveryWalStream', 'RecoveryRetrieveRetryInterval',
-    'RecoveryApplyDelay', 'RestoreCommand'))`
+const isReplayIdle = `SELECT pg_catalog.pg_is_wal_replay_paused() OR EXISTS (SELECT FROM pg_catalog.pg_stat_activity
+  WHERE backend_type OPERATOR(pg_catalog.=) 'startup' AND wait_event OPERATOR(pg_catalog.=)
+    ANY ('{RecoveryWalStream,RecoveryRetrieveRetryInterval,RecoveryApplyDelay,RestoreCommand}'))`
 
 func (w *replayWatch) isMoving(ctx context.Context, m *member, own node) bool {
 	if w.first == 0 {
@@ -102,9 +102,9 @@ func (w *replayWatch) isMoving(ctx context.Context, m *member, own node) bool {
 
 // A WAL receiver that is still connecting has no row in pg_stat_wal_receiver. Until the first one has started, the
 // received position is unknown, and the server may have WAL on disk that it does not report.
-const readReceiver = `SELECT current_setting('primary_conninfo'), pg_last_wal_receive_lsn(),
-  (SELECT pid FROM pg_stat_activity WHERE backend_type = 'walreceiver'),
-  (SELECT conninfo FROM pg_stat_wal_receiver)`
+const readReceiver = `SELECT pg_catalog.current_setting('primary_conninfo'), pg_catalog.pg_last_wal_receive_lsn(),
+  (SELECT pid FROM pg_catalog.pg_stat_activity WHERE backend_type OPERATOR(pg_catalog.=) 'walreceiver'),
+  (SELECT conninfo FROM pg_catalog.pg_stat_wal_receiver)`
 
 // leaveFor reports whether this replica can receive WAL only from the server at an address. Patroni sets
 // primary_conninfo, but the WAL receiver changes only when replay next reads a file. So a replay that lags or hangs

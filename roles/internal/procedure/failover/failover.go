@@ -171,7 +171,7 @@ func takeKey(t *runner.Target, leader, to string) modules.Module {
 func (f Failover) awaitPromotion(ctx context.Context, t *runner.Target, former, wanted string) error {
 	var successor string
 	others := slices.DeleteFunc(slices.Clone(t.Group("postgres")), func(p runner.Peer) bool { return p.Name == former })
-	wait := f.Kit(t).Among(others...).UntilLeader("a replica is promoted", func(c patronikit.Candidate) bool {
+	wait := patronikit.For(t).Among(others...).UntilLeader("a replica is promoted", func(c patronikit.Candidate) bool {
 		if patronikit.IsPrimary(c) {
 			successor = c.Name
 		}

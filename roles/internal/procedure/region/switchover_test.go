@@ -153,7 +153,7 @@ func TestThePlanNamesWhatChanges(t *testing.T) {
 		w.addSubscription()
 		w.member("db4").settings["TimeZone"] = "Europe/Rome"
 		w.runPlaybook(switchover, "to=milan").wantRefused("lose_slots: [cdc]", "-e consent=milan")
-		w.paris.sections["patroni"] = "lose_slots: [cdc]"
+		w.paris.sections["patroni"] += "lose_slots: [cdc]"
 		announced := []string{"public.carts in app", "lose their position", "resume in milan",
 			`TimeZone from "UTC" to "Europe/Rome"`}
 		w.runPlaybook(switchover, "to=milan", "--check").wantSuccess(announced...)
@@ -236,7 +236,7 @@ func (m *server) mockQuery(part, output string) {
 
 // declareSlot gives milan a permanent logical slot in the inventory.
 func (w *world) declareSlot() {
-	w.milan.sections["patroni"] = "slots: {outbox: {database: app}}"
+	w.milan.sections["patroni"] += "slots: {outbox: {database: app}}"
 	for _, m := range w.members {
 		m.Put(plugin, "")
 	}

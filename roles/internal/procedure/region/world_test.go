@@ -81,9 +81,13 @@ func newWorld(t *testing.T) *world {
 	return w
 }
 
+// asynchronous begins the section patroni, since the fake members have no synchronous replicas.
+const asynchronous = "synchronous_mode: off\n"
+
 func (w *world) addSide(name, standbyOf, dynamic string, members ...string) *side {
 	s := &side{name: name, leader: members[0], wal: 0x3000000, sections: map[string]string{
 		"cluster": fmt.Sprintf("{name: %s, postgres_version: 17, standby_of: %q}", name, standbyOf),
+		"patroni": asynchronous,
 	}}
 	for _, member := range members {
 		w.members = append(w.members, newServer(w, s, member))
