@@ -77,9 +77,10 @@ type Role struct {
 	// shorter the time, the more easily a slow network triggers a failover. Use "norm" for one site, and "safe" or "wide"
 	// across regions. The preset supplies the defaults of ttl, loop_wait, retry_timeout and primary_start_timeout.
 	RTO string `yaml:"rto"`
-	// Whether the replicas release the key of a leader that does not serve, instead of waiting until it expires. They do so
-	// once its host has been silent for 2, 4, 10 or 20 s, by the rto preset. The default, "auto", means "on" with "fast" and
-	// "norm". Neither has an effect while commits are asynchronous. "off" always waits. See docs/failover.md.
+	// Whether the replicas release the key of a leader that does not serve, instead of waiting until it expires. They do
+	// so once its host has been silent for 2, 4, 10 or 20 s, by the rto preset. The default, "auto", means "on" with
+	// "fast" and "norm". Neither has an effect while commits are asynchronous. "off" always waits. See
+	// docs/failover.md.
 	EarlyFailover string `yaml:"early_failover" config:"onoff"`
 	// The lifetime of the leader key, in seconds. 0 uses the rto preset: 20, 30, 60 or 120. It must be at least 20, and at
 	// least loop_wait plus twice retry_timeout.
