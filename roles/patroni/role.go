@@ -276,6 +276,7 @@ func (r *Role) resolveTiming() member.Timing {
 	if r.PrimaryStartTimeout == -1 { // 0 selects the preset
 		t.PrimaryStartTimeout = 0
 	}
+	t.AwaitsRestart = r.PrimaryStartTimeout > 0
 	t.IsEarly = r.EarlyFailover == earlyOn || r.EarlyFailover == earlyAuto && t.IsEarly
 	return t
 }

@@ -34,7 +34,7 @@ func (r *Role) ensureWatch(ctx context.Context, t *runner.Target) error {
 	var limits failover.Limits
 	if timing := r.resolveTiming(); timing.IsEarly {
 		limits.Silence = time.Duration(timing.Silence) * time.Second
-		if r.PrimaryStartTimeout <= 0 {
+		if !timing.AwaitsRestart {
 			limits.Crash = crashLimit
 		}
 	}

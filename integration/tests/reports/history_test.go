@@ -15,7 +15,6 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/brokenlab"
 	"github.com/pgrun/pgrun/integration/internal/harness"
 	"github.com/pgrun/pgrun/integration/lab"
-	"github.com/pgrun/pgrun/internal/hostcmd/failover"
 )
 
 // historyEntry is a line of `pgrun history --output json`.
@@ -93,9 +92,9 @@ func (i incident) wantChange(t *testing.T, code int, kind, cause, quote string) 
 }
 
 // wantRelease checks why the leader key was released early; "" means that it was not.
-func (e historyEntry) wantRelease(t *testing.T, reason failover.Reason) {
+func (e historyEntry) wantRelease(t *testing.T, reason string) {
 	t.Helper()
-	if e.EarlyRelease != string(reason) {
+	if e.EarlyRelease != reason {
 		t.Errorf("the reason of the early release is %q, want %q", e.EarlyRelease, reason)
 	}
 }
@@ -176,11 +175,11 @@ func testHungPatroni(t *testing.T, i incident) {
 }
 
 func testKilledPatroni(t *testing.T, i incident) {
-	i.runDrill(t, "leader").wantRelease(t, failover.ReasonCrashed)
+	i.runDrill(t, "leader").wantRelease(t, "PostgreSQL crashed there")
 }
 
 func testSilencedHost(t *testing.T, i incident) {
-	i.runDrill(t, "host").wantRelease(t, failover.ReasonSilent)
+	i.runDrill(t, "host").wantRelease(t, hostSilent)
 	run(t, i.Cluster, "logs", "--since", i.since, "--service", "watch").Want(t, 0).
 		WantMentions(t, "took the leader key from "+i.leader.Name)
 }
@@ -201,7 +200,7 @@ func testRequestedFailover(t *testing.T, i incident) {
 	run(t, i.Cluster, "failover.yml", "-e", "consent=production").Want(t, 0)
 	awaitHealthy(t, i.Cluster)
 	e := i.wantChange(t, 0, "failover", "early-release", "was released early")
-	if e.wantRelease(t, failover.ReasonRequested); e.During.Playbook != "failover.yml" {
+	if e.wantRelease(t, "failover.yml was run"); e.During.Playbook != "failover.yml" {
 		t.Errorf("the failover was during %+v", e.During)
 	}
 }
@@ -260,7 +259,7 @@ func testUnreachableEtcd(t *testing.T, i incident) {
 		})
 	}()
 	awaitHealthy(t, i.Cluster)
-	i.wantChange(t, 0, "failover", "etcd-unreachable", "DCS").wantRelease(t, failover.ReasonSilent)
+	i.wantChange(t, 0, "failover", "etcd-unreachable", "DCS").wantRelease(t, hostSilent)
 }
 
 // The WAL of a replica moves to a tmpfs, which is filled once that member is the leader.
@@ -321,3 +320,5 @@ func testRestore(t *testing.T, i incident) {
 		t.Errorf("the restore is %+v", e)
 	}
 }
+
+const hostSilent = "its host did not respond"

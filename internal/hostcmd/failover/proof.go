@@ -132,7 +132,15 @@ func (p *proof) pollMembers(ctx context.Context, c *cluster) {
 		p.polling, p.stopPolling = context.WithCancel(ctx)
 	}
 	for name, key := range c.members {
-		p.evidence.poll(p.polling, name, func(ctx context.Context) (node, error) { return p.readNode(ctx, key.APIURL) })
+		p.evidence.poll(p.polling, name, func(ctx context.Context) (node, error) {
+			n, err := p.readNode(ctx, key.APIURL)
+			if err == nil && name == p.Name && n.Timeline == 0 {
+				// Patroni needs a replication login for the timeline. A broken one must not keep a leader from restarting.
+				control, _ := p.readControl(ctx)
+				n.Timeline = control.LastTimeline()
+			}
+			return n, err
+		})
 	}
 }
 

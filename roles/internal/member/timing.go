@@ -12,6 +12,8 @@ type Timing struct {
 	// Silence is how long the leader's host may be silent before the watch releases its key, if IsEarly is set.
 	Silence int
 	IsEarly bool
+	// AwaitsRestart means that the inventory sets primary_start_timeout, so the watch leaves a crash to Patroni.
+	AwaitsRestart bool
 	// How long clients may be without a leader: until its key has expired, with an early release, and in a switchover.
 	failover, earlyFailover, Switchover int
 }
@@ -20,10 +22,10 @@ type Timing struct {
 // leader that cannot start is replaced about as quickly as a lost one.
 func Presets() map[string]Timing {
 	return map[string]Timing{
-		"fast": {"fast", 20, 5, 5, 15, 2, true, 35, 10, 5},
-		"norm": {"norm", 30, 5, 10, 25, 4, true, 41, 15, 8},
-		"safe": {"safe", 60, 10, 20, 45, 10, false, 83, 30, 12},
-		"wide": {"wide", 120, 20, 30, 95, 20, false, 150, 50, 20},
+		"fast": {"fast", 20, 5, 5, 15, 2, true, false, 35, 10, 5},
+		"norm": {"norm", 30, 5, 10, 25, 4, true, false, 41, 15, 8},
+		"safe": {"safe", 60, 10, 20, 45, 10, false, false, 83, 30, 12},
+		"wide": {"wide", 120, 20, 30, 95, 20, false, false, 150, 50, 20},
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -13,9 +12,7 @@ import (
 // adaptTiming returns the drill with IsEarly set only if the watch reacts to this run's fault. The watch needs
 // synchronous commits, and leaves a crash to Patroni if the inventory has its own primary_start_timeout.
 func (d Drill) adaptTiming(o *runner.Observer) Drill {
-	timeout := d.Timing.PrimaryStartTimeout
-	awaitsRestart := timeout != 0 && timeout != member.Presets()[d.Timing.RTO].PrimaryStartTimeout
-	if !d.Gate(o.View).Synchronous || awaitsRestart && service.Killed(o) == service.Leader {
+	if !d.Gate(o.View).Synchronous || d.Timing.AwaitsRestart && service.Killed(o) == service.Leader {
 		d.Timing.IsEarly = false
 	}
 	return d
