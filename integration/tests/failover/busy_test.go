@@ -23,7 +23,8 @@ func TestBusyLeaderStays(t *testing.T) {
 	})}
 	inventory := harness.PostponeBackups(c.WithBackupHost(c.Named(harness.ReadExample(t, "reference"))))
 	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), inventory))
-	c.RewriteInventory(t, "rto: norm", "rto: fast")
+	// A backup from a replica waits for a restartpoint that is under way, which is spread over checkpoint_timeout.
+	c.RewriteInventory(t, "rto: norm", "rto: fast", "max_connections: 200", "checkpoint_timeout: 1min")
 	c.Site(t).Want(t, 0)
 	leader, _ := c.settle(t)
 	const readTimeline = "select substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)"
