@@ -21,6 +21,8 @@ import (
 const (
 	// Unit is the name of Patroni's unit.
 	Unit = "patroni.service"
+	// WatchUnit is the name of the unit that watches the leader.
+	WatchUnit = "pgrun-watch.service"
 	// Path is where the configuration is.
 	Path       = "/etc/patroni/config.yml"
 	dropInPath = "/etc/systemd/system/patroni.service.d/pgrun.conf"

@@ -258,7 +258,8 @@ func (r Removal) runLeave(ctx context.Context, t *runner.Target) error {
 		}
 	}
 	stop := r.WakeLeaderDuring(t.View, patronikit.StopPatroni(postgres.Wanted(t.View)))
-	if err := t.Ensure(ctx, stop, r.dropKey(t, t.Host.Name, "its Patroni is stopped")); err != nil {
+	stopWatch := modules.Service{Name: conf.WatchUnit, Stopped: true, Disabled: true}
+	if err := t.Ensure(ctx, stop, stopWatch, r.dropKey(t, t.Host.Name, "its Patroni is stopped")); err != nil {
 		return err
 	}
 	if t.Check {

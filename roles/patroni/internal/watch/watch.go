@@ -8,11 +8,12 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/failover"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/program"
+	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/runner"
 )
 
 const (
-	unit     = "pgrun-watch.service"
+	unit     = conf.WatchUnit
 	unitPath = "/etc/systemd/system/" + unit
 )
 
