@@ -17,10 +17,10 @@ const (
 	unitPath = "/etc/systemd/system/" + unit
 )
 
-// Footprint has stop.yml stop the watch together with Patroni.
+// Footprint has stop.yml stop the watch after Patroni, and start.yml start it before.
 func Footprint() runner.Footprint {
 	return runner.Footprint{
-		Proof: unitPath, Stage: runner.StageDatabase, Units: []string{unit}, Files: []string{unitPath, wrapperRoot},
+		Proof: unitPath, Stage: runner.StageStore, Units: []string{unit}, Files: []string{unitPath, wrapperRoot},
 	}
 }
 
