@@ -167,11 +167,20 @@ func TestLostEtcdHost(t *testing.T) {
 	}
 	l.checkRows(t, c.Databases()...)
 	l.run(t, 0, "site.yml")
+}
 
-	// The etcd of a stopped cluster is lost.
+func TestLostEtcdOfAStoppedCluster(t *testing.T) {
+	t.Parallel()
+	c := harness.StartLab(t, lab.Config{Name: "etcdstopped", Ready: true, Hosts: []string{"db1", "db2", "vote1"}})
+	text, _, _ := strings.Cut(quorumInventory("vote1", "db1 db2"), "    balancers:")
+	harness.Must(t, c.Describe(t.Context(), harness.Binary(t),
+		strings.Replace(text, "name: orders", "name: test-lostetcd", 1)))
+	c.Site(t).Want(t, 0)
+	l := &lostEtcdLab{Cluster: c, system: systemID(t, c.Leader(t))}
+	harness.SQL(t, c.Leader(t), "create table kept (n int)")
 	l.insertRows(t, c.Leader(t))
 	l.run(t, 0, "stop.yml", "-e", "consent=test-lostetcd")
-	harness.Exec(t, c.Host("vote2"), "sh", "-c", "rm -r /var/lib/etcd/*/member")
+	harness.Exec(t, c.Host("vote1"), "sh", "-c", "rm -r /var/lib/etcd/*/member")
 	failed := harness.Run(t, "start.yml", "-i", c.Inventory())
 	t.Logf("start.yml: exit %d\n%s", failed.Code, failed.Stdout)
 	failed.WantOutput(t, "pgrun rebuild-etcd.yml")

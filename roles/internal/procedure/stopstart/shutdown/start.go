@@ -12,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
+	"github.com/pgrun/pgrun/roles/internal/procedure/rebuildetcd/rebuildstate"
 	"github.com/pgrun/pgrun/roles/internal/procedure/region"
 	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart"
 	"github.com/pgrun/pgrun/roles/patroni/health"
@@ -23,8 +24,10 @@ import (
 // Bounded: etcd holds only a few keys.
 func (s steps) awaitEtcd(ctx context.Context, t *runner.Target) (state pauseState, _ error) {
 	met := func(ctx context.Context, r modules.Reader) (_ string, err error) {
-		state, err = s.readPause(ctx, r, t.View)
-		return "", err
+		if state, err = s.readPause(ctx, r, t.View); err == nil || runner.IsRefused(err) {
+			return "", err
+		}
+		return "", fmt.Errorf("%w; if etcd's data is lost or damaged, run %s", err, rebuildstate.Command())
 	}
 	err := t.Ensure(ctx, modules.Until{Name: "etcd has a quorum", Met: met})
 	return state, err
