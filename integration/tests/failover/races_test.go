@@ -29,6 +29,7 @@ func TestFailoverRaces(t *testing.T) {
 	}{
 		{"a voter goes on confirming", func(t *testing.T) { c.raceWithVoter(t, func(*lab.Host) {}).wantNoLoss(t) }},
 		{"a frozen leader wakes and takes the key", c.wakeLeader},
+		{"a replica that is behind finds an empty etcd first", c.raceForEmptyEtcd},
 		{"without the proof, status reports the loss", c.loseCommits},
 	} {
 		if !t.Run(step.name, func(t *testing.T) { c.LogJournalsOnFailure(t); step.run(t) }) {
@@ -57,6 +58,25 @@ etcdctl put --lease=$(printf %%x $lease) %s %s`, c.key("members/"+winner.Name), 
 	heal()
 	signalUnit(t, old, "CONT", "patroni")
 	return w
+}
+
+// raceForEmptyEtcd is what follows if somebody replaces etcd without rebuild-etcd.yml.
+func (c *cluster) raceForEmptyEtcd(t *testing.T) {
+	w := c.prepareWriters(t).start(t)
+	old, replicas := c.settle(t)
+	behind := replicas[0]
+	harness.Exec(t, behind, "systemctl", "stop", "patroni")
+	w.awaitWrites(t, old)
+	hold(t, time.Second)
+	harness.Exec(t, old, "systemctl", "stop", "patroni")
+	harness.Exec(t, replicas[1], "systemctl", "stop", "patroni")
+	harness.Exec(t, old, "etcdctl", "del", "--prefix", c.key(""))
+	started := time.Now()
+	harness.Exec(t, behind, "systemctl", "start", "patroni")
+	awaitLog(t, behind, started, "only 1 of 3 members have reported their WAL position")
+	harness.Exec(t, old, "systemctl", "start", "patroni")
+	harness.Exec(t, replicas[1], "systemctl", "start", "patroni")
+	w.wantNoLoss(t)
 }
 
 // loseCommits shows that the race is real, and what an operator sees if commits are lost.

@@ -107,6 +107,12 @@ func (m *member) prefix() string { return "/" + strings.Trim(m.Namespace+"/"+m.S
 
 func (m *member) key(name string) []byte { return []byte(m.prefix() + name) }
 
+// procedureKey holds the state of an unfinished procedure, whichever it is.
+const procedureKey = "restore"
+
+// ownKey returns a key that pgrun's runs write.
+func (m *member) ownKey(name string) []byte { return []byte("/pgrun/" + m.Scope + "/" + name) }
+
 // readCluster needs etcd's quorum, so unlike Patroni's cache it is never stale.
 func (m *member) readCluster(ctx context.Context) (*cluster, error) {
 	list, revision, err := m.etcd.Snapshot(ctx, m.key(""))
@@ -199,7 +205,7 @@ func (m *member) handOver(ctx context.Context, c *cluster, to string, why releas
 // isInProcedure reports whether a procedure such as a restore is rearranging the members. An import, and a major
 // upgrade that only keeps a replica for its rollback, last for days and leave the members alone.
 func (m *member) isInProcedure(ctx context.Context) (bool, error) {
-	kv, exists, err := m.etcd.Get(ctx, []byte("/pgrun/"+m.Scope+"/restore"))
+	kv, exists, err := m.etcd.Get(ctx, m.ownKey(procedureKey))
 	if !exists {
 		return false, err
 	}

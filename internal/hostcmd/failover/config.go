@@ -22,6 +22,7 @@ type config struct {
 	Scope, Namespace, Name string
 	RestAPI                struct {
 		Address        string `yaml:"connect_address"`
+		Allowlist      []string
 		CertFile       string
 		Authentication credentials
 	}

@@ -35,7 +35,7 @@ func (w *watch) moveEtcdLeadership(ctx context.Context, c *cluster) error {
 		return nil // status reports an etcd that is down
 	}
 	// Planned work moves the leadership itself, away from the member that it is about to stop.
-	if _, isInMaintenance, err := w.etcd.Get(ctx, []byte("/pgrun/"+w.Scope+"/turn")); err != nil || isInMaintenance {
+	if _, isInMaintenance, err := w.etcd.Get(ctx, w.ownKey("turn")); err != nil || isInMaintenance {
 		return err
 	}
 	target := w.findNearestFollower(ctx, slices.Delete(endpoints, at, at+1), status)

@@ -34,6 +34,7 @@ type proof struct {
 	began       time.Time
 	behindSince time.Time
 	replay      replayWatch
+	positionSum positionSum
 	logged      string
 }
 
@@ -89,6 +90,11 @@ func (p *proof) attempt(ctx context.Context, c *cluster) error {
 	}
 	if err := p.undoOwnSync(ctx, c); err != nil {
 		return err
+	}
+	if c.isEmptied() && !isForced {
+		if err := p.compareAll(ctx, c, candidate, others); err != nil {
+			return err
+		}
 	}
 	verdict := c.Judge(candidate, others)
 	if !isForced {
