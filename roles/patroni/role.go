@@ -338,7 +338,8 @@ func (r *Role) Actions() []runner.Action {
 		{Name: "reload", Do: r.runReload}, endpoints.ImportAction("postgres", nil),
 		// The actions of clone.yml are not pgbackrest's, since a clone may have no backups.
 	}, work.Actions(), restore.CloneActions(), shutdown.Actions(work.Member),
-		failover.Failover{Member: work.Member, Cluster: &r.beforeFailover}.Actions(), []runner.Action{
+		failover.Failover{Member: work.Member, Cluster: &r.beforeFailover, RefuseUnfit: refuseUnfit}.Actions(),
+		[]runner.Action{
 			{
 				Name: "reinit", OneByOne: true, Once: true, Due: reinitDue, Before: r.checkReinit, Do: r.runReinit,
 				Takes: []runner.Variable{{

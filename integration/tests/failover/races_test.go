@@ -31,6 +31,7 @@ func TestFailoverRaces(t *testing.T) {
 		{"a frozen leader wakes and takes the key", c.wakeLeader},
 		{"a replica that is behind finds an empty etcd first", c.raceForEmptyEtcd},
 		{"without the proof, status reports the loss", c.loseCommits},
+		{"failover.yml promotes a replica that Patroni does not", c.forceFailover},
 	} {
 		if !t.Run(step.name, func(t *testing.T) { c.LogJournalsOnFailure(t); step.run(t) }) {
 			return
@@ -77,6 +78,25 @@ func (c *cluster) raceForEmptyEtcd(t *testing.T) {
 	harness.Exec(t, old, "systemctl", "start", "patroni")
 	harness.Exec(t, replicas[1], "systemctl", "start", "patroni")
 	w.wantNoLoss(t)
+}
+
+// forceFailover stops the leader while it commits alone. Its key is then free, and no replica may take it.
+func (c *cluster) forceFailover(t *testing.T) {
+	leader, replicas := c.settle(t)
+	for _, h := range replicas {
+		harness.Exec(t, h, "systemctl", "stop", "patroni")
+	}
+	shell(t, leader, "runuser -u postgres -- psql -c 'CREATE TABLE alone ()'") // returns once no replica is synchronous
+	harness.Exec(t, leader, "systemctl", "stop", "patroni")
+	defer harness.Exec(t, leader, "systemctl", "start", "patroni")
+	for _, h := range replicas {
+		harness.Exec(t, h, "systemctl", "start", "patroni")
+	}
+	hold(t, 15*time.Second)
+	args := []string{"failover.yml", "-e", "from=" + leader.Name, "-e", "consent=" + c.Name}
+	c.run(t, args...).WantMentions(t, "no replica is known to have every commit of "+leader.Name)
+	t.Log(c.run(t, append(args, "-e", "force=true")...).Want(t, 0).Stdout)
+	awaitPrimary(t, time.Second, replicas...)
 }
 
 // loseCommits shows that the race is real, and what an operator sees if commits are lost.

@@ -44,6 +44,7 @@ func TestWatch(t *testing.T) {
 		{"postmaster frozen", freezePostmaster, harness.HangGap, true},
 		{"port rejected", rejectPort, harness.HangGap, true},
 		{"a replica's replay hangs", hangReplay, 2 * harness.LostFast, true},
+		{"failover.yml to an unfit replica", refuseUnfitTarget, harness.UndisturbedGap, false},
 		{"failover.yml under packet loss", losePackets, harness.HangGap, true},
 		{"disk hangs", hangDisk, harness.HangGap, true},
 	} {
@@ -174,6 +175,16 @@ func hangReplay(t *testing.T, s scene) {
 	hold(t, time.Second)
 	defer freezeLeaderHost(t, s, nil)()
 	awaitPrimary(t, harness.LostFast, other)
+}
+
+func refuseUnfitTarget(t *testing.T, s scene) {
+	hung := s.replicas[1]
+	args := []string{"failover.yml", "-e", "to=" + hung.Name, "-e", "consent=" + s.Name}
+	s.run(t, append(args, "-e", "from="+hung.Name)...).WantMentions(t, "both name "+hung.Name)
+	shell(t, hung, "pkill -STOP -f ': startu[p]'")
+	defer shell(t, hung, "pkill -CONT -f ': startu[p]'")
+	hold(t, time.Second)
+	s.run(t, args...).WantMentions(t, "refused", "replay")
 }
 
 func losePackets(t *testing.T, s scene) {

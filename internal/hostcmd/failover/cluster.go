@@ -192,7 +192,7 @@ func (m *member) handOver(ctx context.Context, c *cluster, to string, why releas
 	if lease == 0 {
 		return false, fmt.Errorf("%s has no running Patroni", to)
 	}
-	why.Format, why.From = 1, cmp.Or(why.From, c.holder)
+	why.Format, why.From = 1, cmp.Or(why.From, c.holder, c.LastLeader())
 	puts := m.appendSync([]api.KeyValue{
 		{Key: m.key(leaderKey), Value: []byte(to), Lease: lease}, {Key: m.key(releaseKey), Value: marshal(why)},
 	}, c.TrustedSync())

@@ -42,6 +42,8 @@ type Failover struct {
 	member.Member
 	// Cluster is what this host saw before any host acted. A later look could take the new leader for the old one.
 	Cluster *rest.Cluster
+	// RefuseUnfit is the action consult.Fitness.
+	RefuseUnfit func(context.Context, *runner.Target) error
 }
 
 // Actions returns the steps of the procedure.
@@ -74,9 +76,13 @@ func listReplicas(o *runner.Observer, leader string) []runner.Peer {
 	return slices.DeleteFunc(members, func(p runner.Peer) bool { return p.Parked || slices.Contains(absent, p.Name) })
 }
 
-// isActor reports whether this host is the first replica of the run whose Patroni responds.
-func (f Failover) isActor(ctx context.Context, t *runner.Target, leader string) bool {
+// isActor reports whether this host is the first replica of the run whose Patroni responds. The replica that the
+// operator has named comes first, since only its own host can tell whether it is fit.
+func (f Failover) isActor(ctx context.Context, t *runner.Target, leader, to string) bool {
 	replicas := listReplicas(t.Observer, leader)
+	if i := slices.IndexFunc(replicas, func(p runner.Peer) bool { return p.Name == to }); i > 0 {
+		replicas[0], replicas[i] = replicas[i], replicas[0]
+	}
 	for _, p := range replicas {
 		if _, err := rest.Of(p).Cluster(ctx, t); err == nil {
 			return p.Name == t.Host.Name
@@ -89,8 +95,10 @@ func (f Failover) promote(ctx context.Context, t *runner.Target) error {
 	leader := f.Cluster.Leader()
 	from, to := cmp.Or(t.Given["from"], leader), t.Given["to"]
 	switch {
-	case !f.isActor(ctx, t, from):
+	case !f.isActor(ctx, t, from, to):
 		return nil
+	case to != "" && to == t.Given["from"]:
+		return runner.Refusing("from and to both name %s", to).Next("give a replica as to, or leave it out")
 	case leader != "" && (leader != from || leader == to):
 		t.Skip(ctx, "failover", leader+" is the leader already")
 		return nil
@@ -98,16 +106,17 @@ func (f Failover) promote(ctx context.Context, t *runner.Target) error {
 	if err := f.refuseUnfit(ctx, t, leader); err != nil {
 		return err
 	}
+	former := cmp.Or(from, "the former leader") // the key may have expired
 	if !slices.ContainsFunc(f.Cluster.Members, rest.Member.Synchronous) {
-		if err := settleLoss(t, leader); err != nil {
+		if err := settleLoss(t, former); err != nil {
 			return err
 		}
 	}
-	t.Plan(f.Timing.PromisedFailover(), "%s takes over from %s, whose sessions end", cmp.Or(to, "a replica"), leader)
-	if err := t.Ensure(ctx, takeKey(t, leader, to)); err != nil || t.Check {
+	t.Plan(f.Timing.PromisedFailover(), "%s takes over from %s, whose sessions end", cmp.Or(to, "a replica"), former)
+	if err := t.Ensure(ctx, takeKey(t, leader, former, to)); err != nil || t.Check {
 		return err
 	}
-	return f.awaitPromotion(ctx, t, leader, to)
+	return f.awaitPromotion(ctx, t, former, to)
 }
 
 func (f Failover) refuseUnfit(ctx context.Context, t *runner.Target, leader string) error {
@@ -117,19 +126,17 @@ func (f Failover) refuseUnfit(ctx context.Context, t *runner.Target, leader stri
 		return runner.Refusing("the run reaches no replica whose Patroni responds").Next("run `pgrun status`")
 	case err != nil:
 		return err
-	case leader == "":
-		return runner.Refusing("no member holds the leader key").
-			Because("Patroni elects a leader by itself if a replica has every acknowledged commit").
-			Next("run `pgrun status`")
 	case f.Cluster.Pause:
-		return runner.Refusing("Patroni is paused, so it would neither promote a replica nor demote %s", leader).
+		return runner.Refusing("Patroni is paused, so it would neither promote a replica nor demote the leader").
 			Next("run `pgrun resume.yml`")
 	case f.Cluster.Standby():
 		return runner.Refusing("%s is a standby cluster, which has no primary", t.Cluster).
 			Next("to make it accept writes, run `pgrun region-failover.yml -e to=%s`", t.Cluster)
 	case !strings.Contains(string(config), hostcmd.Prove().Name):
 		return runner.Refusing("%s was configured by a release of pgrun that cannot prove a promotion", t.Host.Name).
-			Next("run `pgrun site.yml --limit '!%s'`", leader)
+			Next("run `pgrun site.yml` on the hosts that respond, which --limit selects")
+	case t.Given["to"] == t.Host.Name && !override.Force().IsGiven(t.Observer):
+		return f.RefuseUnfit(ctx, t)
 	}
 	return nil
 }
@@ -139,29 +146,29 @@ func settleLoss(t *runner.Target, leader string) error {
 	var risks override.Risks
 	risks.Add(t.Observer, override.Force(), runner.Refusing("no replica is known to have every commit of %s", leader).
 		Because("too few synchronous replicas are running, so the last commits may be lost").
-		Next("if %s can still hand over, run `pgrun switchover.yml`", leader))
+		Next("start %s if it is down, or run `pgrun switchover.yml` if it still responds", leader))
 	return risks.Settle(t)
 }
 
-// takeKey returns the step that gives the leader key to a replica. to may be "".
-func takeKey(t *runner.Target, leader, to string) modules.Module {
+// takeKey returns the step that gives the leader key to a replica. holder and to may be "".
+func takeKey(t *runner.Target, holder, former, to string) modules.Module {
 	mode := hostcmd.RequestProved
 	if override.Force().IsGiven(t.Observer) {
 		mode = hostcmd.RequestForced
 	}
-	object := "from " + leader + " to " + cmp.Or(to, "a replica")
+	object := "from " + former + " to " + cmp.Or(to, "a replica")
 	return modules.Always("failover", modules.Change{
 		Label: modules.Verb("move").Of("the leader key " + object), Summary: object, Deadline: time.Minute,
 		Apply: func(ctx context.Context, h modules.Host) error {
-			_, err := h.Exec(ctx, modules.Command{Argv: program.ArgvNow(ctx, h, hostcmd.Request(), mode, leader, to)})
+			_, err := h.Exec(ctx, modules.Command{Argv: program.ArgvNow(ctx, h, hostcmd.Request(), mode, holder, to)})
 			exit, hasExited := errors.AsType[*modules.ExitError](err)
 			switch {
 			case !hasExited:
 				return err
 			case exit.Code == hostcmd.ExitUnproved:
-				return settleLoss(t, leader)
+				return settleLoss(t, former)
 			}
-			return runner.Refusing("%s keeps the leader key", leader).Because("%s", strings.TrimSpace(exit.Stderr)).
+			return runner.Refusing("no replica takes over from %s", former).Because("%s", strings.TrimSpace(exit.Stderr)).
 				Next("run `pgrun status`")
 		},
 	})

@@ -33,7 +33,7 @@ func FindLostCommits(ctx context.Context, o *runner.Observer, data string) (find
 			continue
 		}
 		f := runner.Finding{Code: fault.CommitsLost, Object: directory, Hosts: []string{o.Host.Name}, Certain: true}
-		cure := advice.Say("recover what you need from there, and then ").Add(advice.RunOn(o.Host.Name, "rm -r "+directory))
+		cure := advice.Say("recover what you need from there, and then ").RunOn(o.Host.Name, "sudo rm -r "+directory)
 		findings = append(findings, f.Cure("acknowledged commits may be missing on the leader", cure).
 			Explain("%s See %s on %s.", strings.TrimSpace(string(why)), directory, o.Host.Name))
 	}
