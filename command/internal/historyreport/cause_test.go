@@ -198,6 +198,12 @@ func TestKinds(t *testing.T) {
 				"11 db1 patroni INFO: pre_promote script `/usr/local/bin/x` exited with 1\n" + promotion + rejoin},
 			"failover db1>db2 postgres-crashed exact 22",
 		},
+		"the key is passed on after an HA loop": {
+			scene{log: before + "1" + crashed + "10" + hadKey("db1") +
+				"10.5 db1 patroni INFO: no action. I am (db1), the leader with the lock\n" +
+				"11 db1 patroni INFO: lost leader before promote\n" + promotion + rejoin},
+			"failover db1>db2 postgres-crashed exact 22",
+		},
 		"no successor":             {scene{log: before + "2" + stopping}, "no-leader db1> patroni-stopped"},
 		"a successor may be there": {scene{log: before + "2" + stopping, down: "db2"}, ""},
 		"restore": {

@@ -262,8 +262,9 @@ func (r *termReader) addStart(e hostlog.Entry, isPromoted, isAcquired bool) {
 }
 
 // cancelPromotion takes back a term that Patroni has announced before pre_promote failed or the key was lost.
+// While pre_promote runs, Patroni already logs that it is the leader.
 func (r *termReader) cancelPromotion() {
-	if !r.isOpen || r.current().Start != Promoted || r.current().First != r.current().Last {
+	if !r.isOpen || r.current().Start != Promoted {
 		return
 	}
 	r.followed, r.followedAt = r.current().Followed, r.current().FollowedAt
