@@ -162,6 +162,7 @@ func (p playPart) buildRequest(play playbooks.Play) wire.Request {
 	}
 	turn := *p.action
 	turn.HoldsRisks = p.last && (p.unanimous || play.AnyErrorsFatal) // a refusal ends the run in any case
+	turn.HoldsChoices = p.unanimous
 	return wire.Request{Turn: &turn}
 }
 
@@ -318,9 +319,11 @@ type heldRefusal struct {
 	options            []override.Option
 }
 
-// holdRefusal keeps a host's refusal for later, if an override can accept it. The host stays in the run.
+// holdRefusal keeps a host's refusal for later, if an override or a line of the inventory can accept it. The
+// host stays in the run.
 func (r *run) holdRefusal(l *link, play string, request wire.Request, done *wire.Done) bool {
-	if request.Turn == nil || !request.Turn.HoldsRisks || len(done.Overrides) == 0 {
+	turn := request.Turn
+	if isHeld := turn != nil && (turn.HoldsRisks && len(done.Overrides) > 0 || turn.HoldsChoices && done.IsChoice); !isHeld {
 		return false
 	}
 	r.mu.Lock()
@@ -358,7 +361,7 @@ func (r *run) reportHeldRefusals() {
 	var options []override.Option
 	for i, refusal := range held {
 		failure := sanitizeFailure(refusal.failure)
-		if options = append(options, refusal.options...); isComplete && i == len(held)-1 {
+		if options = append(options, refusal.options...); isComplete && i == len(held)-1 && len(options) > 0 {
 			offer := override.Offer(options)
 			failure.Error, failure.Next = failure.Error+"; "+offer, append(failure.Next, offer)
 		}

@@ -169,6 +169,8 @@ type Action struct {
 	// HoldsRisks is set if the controller reports a refusal that an override can accept, together with those of the
 	// other hosts.
 	HoldsRisks bool `json:"holds_risks,omitempty"`
+	// HoldsChoices is set if the controller reports an override.Choice, after the other checks have run.
+	HoldsChoices bool `json:"holds_choices,omitempty"`
 	// Costs, in Request.Turn, takes the place of a role's action.
 	Costs *cost.Query `json:"costs,omitempty"`
 }
@@ -249,6 +251,8 @@ type Done struct {
 	Failure *runner.Failure `json:"failure,omitempty"`
 	// Overrides accept the Failure, which no event has reported. They answer an Action with HoldsRisks.
 	Overrides []override.Option `json:"overrides,omitempty"`
+	// IsChoice is set if the Failure, which no event has reported, is an override.Choice.
+	IsChoice bool `json:"is_choice,omitempty"`
 	// Costs answers Action.Costs.
 	Costs []cost.Item `json:"costs,omitempty"`
 	// Again is set when the host has to act once more after the others.

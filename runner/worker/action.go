@@ -224,6 +224,9 @@ func (s *session) failAction(ctx context.Context, a wire.Action, err error) wire
 	if risks := override.FindSole(engine.Cause(ctx, err)); risks != nil && a.HoldsRisks {
 		return wire.Done{Failure: s.engine.Failure(risks.WithoutOffer()), Overrides: risks.Options}
 	}
+	if _, isChoice := errors.AsType[override.Choice](engine.Cause(ctx, err)); isChoice && a.HoldsChoices {
+		return wire.Done{Failure: s.engine.Failure(err), IsChoice: true}
+	}
 	return wire.Done{Failure: s.engine.Fail(ctx, a.Role, a.Name, a.Name, err)}
 }
 
