@@ -26,8 +26,8 @@ import (
 
 const connectHelp = `Clients connect to the address that the balancers share. If there is no shared
 address, they connect to the balancers. If there are no balancers, they connect
-to the database hosts. With PgBouncer there are two addresses: a pooled one for
-the application, and a direct one for migrations, dumps, LISTEN and people.
+to the database hosts. The first address has no pool, unless the inventory asks
+for one. The direct address then follows, for migrations, dumps and people.
 
   -i, --inventory FILE     inventory file or directory, may be repeated
                            (default: inventory.yml)
@@ -120,10 +120,12 @@ func (p *program) showAddresses(c *cli.Context, cluster access.Cluster, request 
 		Cluster: cluster.Cluster, IsReplica: request.IsReplica, Application: cluster.Target(request),
 		Password: cluster.LocatePassword(request.Role), ExecLine: execLine(c), Notes: notes,
 	}
+	request.IsPooled = true
+	s.Pooled = cluster.Target(request)
 	request.IsDirect = true
 	s.Direct = cluster.Target(request)
 	if path := c.String("ca-file"); path != "" && s.Direct.CAFile != "" {
-		s.Application.CAFile, s.Direct.CAFile = path, path
+		s.Application.CAFile, s.Direct.CAFile, s.Pooled.CAFile = path, path, path
 	}
 	if driver, isKnown := connstring.LookupDriver(c.String("driver")); isKnown {
 		if err := s.ChooseDriver(driver); err != nil {

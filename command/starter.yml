@@ -41,6 +41,10 @@ all:
       statistics_password: !file secrets/statistics
     pgbouncer:
       password: !file secrets/pooler
+      # session: each client has a server connection to itself, and a switchover ends it.
+      # transaction: thousands of clients share a few connections, but a SET passes to other
+      # clients. On balancers, they wait through a switchover. See docs/applications.md.
+      pool_mode: session
       # Short queries run faster, but PostgreSQL's log lacks the addresses of pooled clients.
       application_name_add_host: false    # cluster.hardening turns it on
     # This key encrypts the backups: keep a copy of secrets/backups in another place.

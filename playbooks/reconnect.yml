@@ -4,7 +4,7 @@
 # pooled connection. Clients stay connected. A connection in use is replaced when
 # its transaction ends, or in session mode when its client disconnects.
 #
-# Interrupts: no client and no transaction
+# Interrupts: no client and no transaction; with disconnect, all of PgBouncer's clients
 # Deletes: nothing
 # Example: pgrun reconnect.yml
 # Manual: docs/applications.md#replace-the-pools-connections
@@ -12,4 +12,4 @@
 
 - name: replace the pools' server connections
   hosts: all
-  roles: [{action: recycle}]
+  roles: [{action: recycle, with: [disconnect]}]

@@ -19,6 +19,10 @@ all:
     # Without a receiver only `pgrun status` and the pages of Prometheus show the alerts.
     pgmonitor: {password: !file secrets/monitor}
     pgbouncer:
+      # session: each client has a server connection to itself, and a switchover ends it.
+      # transaction: thousands of clients share a few connections, but a SET passes to other
+      # clients. On balancers, they wait through a switchover. See docs/applications.md.
+      pool_mode: session
       # Short queries run faster, but PostgreSQL's log lacks the addresses of pooled clients.
       application_name_add_host: false    # cluster.hardening turns it on
   hosts:
@@ -60,7 +64,7 @@ all:
         keepalived: {virtual_ips: [10.0.0.20]}    # a free one: clients connect to it
     poolers:
       # Writes and reads are pooled, and clients connect again after a switchover. If the poolers
-      # run on the balancers, as in reference.yml, clients keep their connections and wait.
+      # run on the balancers, as in reference.yml, clients in transaction mode wait instead.
       hosts: {db1: {}, db2: {}, db3: {}}
     backup:
       hosts: {backup1: {}}

@@ -15,6 +15,10 @@ all:
     pgbouncer:
       password: !file secrets/pooler
       processes: 2                  # each uses one core of a balancer
+      # session: each client has a server connection to itself, and a switchover ends it.
+      # transaction: thousands of clients share a few connections, but a SET passes to other
+      # clients. On balancers, they wait through a switchover. See docs/applications.md.
+      pool_mode: session
       # Short queries run faster, but PostgreSQL's log lacks the addresses of pooled clients.
       application_name_add_host: false    # cluster.hardening turns it on
   hosts:
@@ -53,4 +57,4 @@ all:
         haproxy: {statistics_password: !file secrets/statistics}
         keepalived: {virtual_ips: [10.0.0.20]}    # a free one: clients connect to it
     poolers:
-      hosts: {lb1: {}, lb2: {}}    # clients of port 6432 wait while the leader changes, and get no error
+      hosts: {lb1: {}, lb2: {}}    # PgBouncer, on port 6432

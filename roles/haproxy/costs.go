@@ -21,6 +21,7 @@ func (r *Role) CostRules() []cost.Rule {
 			Kind: runner.CostClients, Measure: r.measureClosedEndpoints,
 		},
 		{Keys: "haproxy.client_networks cluster.networks", Kind: runner.CostClients, Measure: r.measureRefusedNetworks},
+		{Keys: "groups.poolers", Kind: runner.CostClients, Measure: r.measureNewPools},
 		cost.Clients("haproxy.replicas_fallback", cost.IsDisabled, "refuses readers while no replica is available"),
 		cost.Clients("haproxy.max_connections", cost.IsLowered, "makes clients beyond the new limit wait"),
 		cost.Clients("haproxy.idle_timeout", cost.IsLowered, "closes sessions that are silent for longer"),
@@ -123,4 +124,34 @@ func (r *Role) measureRefusedNetworks(ctx context.Context, e *cost.Estimate) err
 		})
 	}
 	return nil
+}
+
+// measureNewPools adds the cost of ports that led to PostgreSQL, and will lead to the poolers on the database hosts.
+func (r *Role) measureNewPools(ctx context.Context, e *cost.Estimate) error {
+	text, err := e.ReadOwnFile(ctx, configPath)
+	if err != nil || text == "" {
+		return err
+	}
+	for _, p := range e.Group("postgres") {
+		doors := p.Doors(runner.DoorServer)
+		i := slices.IndexFunc(doors, func(d runner.Door) bool { return d.Rank > 0 })
+		if i < 0 {
+			continue
+		}
+		pooler := fmt.Sprintf("server %s %s:%d ", p.Name, formatHost(doors[i].Address), doors[i].Port)
+		if strings.Contains(text, "server "+p.Name+" ") && !strings.Contains(text, pooler) {
+			e.Add(cost.Item{Key: "groups.poolers", Text: r.describeNewPools(e.View)})
+			break
+		}
+	}
+	return nil
+}
+
+func (r *Role) describeNewPools(v *runner.View) string {
+	text := fmt.Sprintf("port %d and the ports for reads then lead to PgBouncer, which rejects superusers, replication "+
+		"and most settings in a connection string", r.WritesPort)
+	if port := r.directPort(v); port != 0 {
+		text += fmt.Sprintf("; port %d has no pool", port)
+	}
+	return text
 }

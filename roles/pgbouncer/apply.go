@@ -132,7 +132,9 @@ func (r *Role) Actions() []runner.Action {
 		runner.Action{Name: "check", Unanimous: true, Do: r.checkChanges},
 		runner.Action{Name: audit.Action, Show: r.auditTLS},
 		runner.Action{Name: "reconnect", Do: r.reconnectIfChanged},
-		runner.Action{Name: "recycle", Do: recycleConnections},
+		runner.Action{Name: "recycle", Do: r.recycleConnections, Takes: []runner.Variable{{
+			Name: "disconnect", Form: "true", What: "true, to close the clients' connections too", Valid: validateTrue,
+		}}},
 		runner.Action{Name: consult.Limits, Show: r.showLimits}, r.startableAction(),
 		runner.Action{Name: consult.Holders, Show: r.showHolders},
 		runner.Action{Name: consult.PooledClients, Show: r.showPooledClients},
@@ -151,16 +153,25 @@ func (r *Role) checkChanges(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if isOnBalancer(t.View) {
-		return r.refusePassword(ctx, t)
+		if err := r.refusePassword(ctx, t); err != nil {
+			return err
+		}
+		return r.refuseUnnamedMode(ctx, t)
 	}
 	if err := refuseLostTLS(ctx, t); err != nil {
 		return err
 	}
-	return r.refuseMoved(ctx, t)
+	if err := r.refuseMoved(ctx, t); err != nil {
+		return err
+	}
+	return r.refuseUnnamedMode(ctx, t)
 }
 
 // Apply runs the pooler.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
+	if err := r.refuseUnnamedMode(ctx, t); err != nil { // a playbook may skip the checks
+		return err
+	}
 	if err := t.Ensure(ctx, modules.User{Name: Name, System: true, Home: "/nonexistent", Shell: "/usr/sbin/nologin"}); err != nil {
 		return err
 	}
@@ -192,8 +203,9 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 		modules.Template{Path: configPath, Text: configText, Attributes: privateAttributes(), Data: map[string]any{
 			"Front": isOnBalancer(t.View), "Server": lookupConninfo(t.View), "Logins": buildLoginSettings(t.View),
 			"Listen": listenAddrSetting(t.View), "Port": r.Port,
-			"PoolMode": r.PoolMode, "PoolSize": r.poolSize(t.View, 1), "MaxClients": r.MaxClients,
-			"Unnamed": hasUnlistedDatabases(t.View), "Wait": waitSeconds(t.View), "Parameters": r.listParameters(),
+			"PoolMode": r.defaultMode(), "FormatLimits": r.formatLimits(t.View, 1), "Users": r.listUserLines(t.View, 1),
+			"MaxClients": r.MaxClients,
+			"Unnamed":    r.sizesFallback(t.View), "Wait": waitSeconds(t.View), "Parameters": r.listParameters(),
 			"Monitor": monitorUser(t.View), "Databases": listedDatabases(t.View), "TLS": usesTLS(t.View),
 			"Certificate": pki.CertificatePath(Name), "Key": pki.KeyPath(Name), "Authority": pki.AuthorityPath,
 			"Hardened": runner.Section[*cluster.Role](t.View).IsHardened(), "Ciphers": audit.Ciphers,

@@ -9,16 +9,18 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
+const modeKeys = "pgbouncer.pool_mode pgbouncer.databases[*].pool_mode pgbouncer.roles[*].pool_mode"
+
 // CostRules declares to the engine what a change of each key costs.
 func (r *Role) CostRules() []cost.Rule {
 	return []cost.Rule{
 		{Keys: "pgbouncer.port", Kind: runner.CostClients, Measure: r.measureClosedPort},
 		cost.Restart("pgbouncer.port pgbouncer.processes pgbouncer.parameters.listen_backlog "+
 			"pgbouncer.parameters.pkt_buf pgbouncer.parameters.track_extra_parameters", "PgBouncer", unit),
-		cost.Clients("pgbouncer.pool_mode pgbouncer.databases[*].pool_mode", cost.Leaves("session"),
-			"in transaction mode, SET, LISTEN and session-level advisory locks stop working"),
-		cost.Clients("pgbouncer.pool_mode pgbouncer.databases[*].pool_mode", cost.Becomes("session"),
-			"makes clients beyond the pool's size wait until others disconnect"),
+		cost.Clients(modeKeys, cost.Becomes(transactionMode),
+			"in transaction mode a SET passes to other clients, and LISTEN and session-level advisory locks stop working"),
+		cost.Clients(modeKeys, cost.Leaves(transactionMode),
+			"each client then takes one of max_connections, and a switchover ends its session"),
 		cost.Clients("pgbouncer.max_clients", cost.IsLowered, "refuses clients beyond the new limit"),
 		cost.Clients("pgbouncer.pool_size", cost.IsLowered, "makes clients beyond the new size wait"),
 		cost.Clients("pgbouncer.wait_for_failover", cost.IsDisabled, "gives clients errors during a failover"),

@@ -2,11 +2,18 @@ package pgbouncer
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/guard/override"
+	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -27,22 +34,83 @@ func (r *Role) listPools() []Database {
 	return *r.Databases
 }
 
-// PoolModeOf returns the mode of a database's pool: "transaction" or "session".
-func (r *Role) PoolModeOf(database string) string {
-	for _, d := range r.listPools() {
-		if d.Name == database {
-			return cmp.Or(d.PoolMode, r.PoolMode)
-		}
+// User is the pools of one role.
+type User struct {
+	// The name of the role with which clients log in.
+	Name string `yaml:"name"`
+	// The mode of this role's pools: `transaction` or `session`. It overrides that of the database.
+	PoolMode string `yaml:"pool_mode"`
+}
+
+func (r *Role) listUsers() []User {
+	if r.Roles == nil {
+		return nil
 	}
-	return r.PoolMode
+	return *r.Roles
+}
+
+func (r *Role) defaultMode() string {
+	if r.PoolMode == nil {
+		return sessionMode
+	}
+	return *r.PoolMode
+}
+
+// findOwnMode returns the mode that the inventory names for just this role or database, or "".
+func (r *Role) findOwnMode(role, database string) string {
+	user, _ := lists.Find(r.listUsers(), func(u User) bool { return u.Name == role })
+	pool, _ := lists.Find(r.listPools(), func(d Database) bool { return d.Name == database })
+	return cmp.Or(user.PoolMode, pool.PoolMode)
+}
+
+// PoolModeOf returns the mode of a role's pool in a database: "transaction" or "session".
+func (r *Role) PoolModeOf(role, database string) string {
+	return cmp.Or(r.findOwnMode(role, database), r.defaultMode())
+}
+
+// IsPoolWanted reports whether the inventory asks that this login use its pool rather than the direct address.
+func (r *Role) IsPoolWanted(role, database string) bool {
+	return r.defaultMode() == transactionMode || r.findOwnMode(role, database) != ""
+}
+
+func (r *Role) hasTransactionPool() bool {
+	return r.defaultMode() == transactionMode ||
+		slices.ContainsFunc(r.listPools(), func(d Database) bool { return d.PoolMode == transactionMode }) ||
+		slices.ContainsFunc(r.listUsers(), func(u User) bool { return u.PoolMode == transactionMode })
+}
+
+// describeModes changes whenever the mode of a pool does.
+func (r *Role) describeModes() string {
+	return fmt.Sprint(r.defaultMode(), r.listPools(), r.listUsers())
 }
 
 // formatPoolMode returns the end of a database's line in the section [databases].
 func (r *Role) formatPoolMode(database string) string {
-	if mode := r.PoolModeOf(database); mode != r.PoolMode {
+	if mode := r.PoolModeOf("", database); mode != r.defaultMode() {
 		return " pool_mode=" + mode
 	}
 	return ""
+}
+
+var transactionLine = regexp.MustCompile(`(?m)^pool_mode = transaction$`)
+
+// refuseUnnamedMode refuses to choose for a pooler in transaction mode. That mode may give a client another's settings,
+// and in session mode its clients may not fit into max_connections.
+func (r *Role) refuseUnnamedMode(ctx context.Context, t *runner.Target) error {
+	if r.PoolMode != nil {
+		return nil
+	}
+	text, err := t.ReadFile(ctx, configPath, modules.MaxFile)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if !transactionLine.Match(text) {
+		return nil
+	}
+	return override.Choice{Refusal: runner.Refusing("PgBouncer runs in transaction mode, but the inventory names no mode").
+		Because("in that mode a SET passes to other clients, so the default is now session mode").
+		Next("to give each client a session of its own, within max_connections, set `pgbouncer: {pool_mode: session}`").
+		Next("or, to keep the present behavior, set `pgbouncer: {pool_mode: transaction}`")}
 }
 
 // resolveAlias returns the database that a name on PgBouncer's console leads to.
@@ -76,5 +144,21 @@ func (r *Role) validatePools(v *runner.View) {
 		}
 		seen = append(seen, d.Name)
 		validateMode(v, key+"pool_mode", cmp.Or(d.PoolMode, transactionMode))
+	}
+}
+
+func (r *Role) validateUsers(v *runner.View) {
+	var seen []string
+	for i, u := range r.listUsers() {
+		key := fmt.Sprintf("roles[%d].", i)
+		switch {
+		case !listableName.MatchString(u.Name):
+			v.Problem(key+"name", "%q cannot have a mode of its own, because PgBouncer accepts only ASCII letters, "+
+				`digits, "_", "-" and "." in its name: set the mode of its database`, u.Name)
+		case slices.Contains(seen, u.Name):
+			v.Problem(key+"name", "%q is listed twice: remove one of the entries", u.Name)
+		}
+		seen = append(seen, u.Name)
+		validateMode(v, key+"pool_mode", u.PoolMode)
 	}
 }

@@ -70,6 +70,16 @@ func (r *Role) startupComments() string {
 
 // refuseNewerParameters refuses a parameter that the installed version lacks, or else the one that apt offers.
 func (r *Role) refuseNewerParameters(ctx context.Context, o *runner.Observer) error {
+	if len(r.listUsers()) > 0 {
+		version, err := findVersion(ctx, o)
+		if err != nil {
+			return err
+		}
+		if apt.Older(version, "1.24") {
+			return runner.Refusing("pgbouncer.roles needs PgBouncer 1.24 or later, but that of %s is %s", o.Host.Name, version).
+				Next("set the mode in pgbouncer.databases until PgBouncer is upgraded")
+		}
+	}
 	for _, s := range r.listParameters() {
 		if s.MinVersion() == "" {
 			continue
@@ -90,7 +100,7 @@ func (r *Role) refuseNewerParameters(ctx context.Context, o *runner.Observer) er
 
 // versionSteps repeats that check after the installation, since apt may have had no package lists before.
 func (r *Role) versionSteps(o *runner.Observer) []modules.Module {
-	if r.Parameters == nil {
+	if r.Parameters == nil && r.Roles == nil {
 		return nil
 	}
 	return []modules.Module{modules.Func{Name: "parameters that PgBouncer knows",

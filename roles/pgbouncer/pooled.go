@@ -18,7 +18,7 @@ func (r *Role) addPool(ctx context.Context, o *runner.Observer, status *runner.S
 	for _, p := range all {
 		servers, _ := r.showTable(ctx, o, p, serversTable)
 		for _, server := range servers {
-			if r.PoolModeOf(resolveAlias(o.View, server["database"])) == sessionMode {
+			if r.PoolModeOf(server["user"], resolveAlias(o.View, server["database"])) == sessionMode {
 				continue
 			}
 			start, err := time.Parse(time.DateTime+" MST", server["connect_time"])

@@ -2,6 +2,7 @@ package pgbouncer
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
@@ -88,7 +89,36 @@ func legacyMaxPoolSize(v *runner.View, count int) int {
 	return (serverLimits(v).MaxConnections - reservedConns - internalConns) / count / poolersPerServer(v)
 }
 
-// poolSize returns how many connections each of n processes has to each database.
-func (r *Role) poolSize(v *runner.View, n int) int {
+// poolSize returns how many connections each of n processes has to each database, in a mode. A client in session mode
+// would wait for another to disconnect, so by default only the server limits those.
+func (r *Role) poolSize(v *runner.View, n int, mode string) int {
+	if r.PoolSize == 0 && mode == sessionMode {
+		return serverLimits(v).MaxConnections
+	}
 	return max(1, cmp.Or(r.PoolSize, maxPoolSize(v, n, databaseCount(v)))/n)
+}
+
+// formatLimits returns the limits in a database's line, for each of n processes. "" stands for the fallback entry.
+func (r *Role) formatLimits(v *runner.View, n int) func(database string) string {
+	return func(database string) string {
+		return fmt.Sprintf("pool_size=%d max_db_connections=%[1]d", r.poolSize(v, n, r.PoolModeOf("", database)))
+	}
+}
+
+// listUserLines returns the section [users] for each of n processes. A role in transaction mode gets the connections of
+// such a database, since its many clients would otherwise take all that the server has.
+func (r *Role) listUserLines(v *runner.View, n int) (lines []string) {
+	for _, u := range r.listUsers() {
+		line := u.Name + " = pool_mode=" + u.PoolMode
+		if u.PoolMode == transactionMode {
+			line += fmt.Sprint(" max_user_connections=", r.poolSize(v, n, transactionMode))
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+// sizesFallback reports whether the databases without a line of their own get the full size.
+func (r *Role) sizesFallback(v *runner.View) bool {
+	return hasUnlistedDatabases(v) || r.PoolSize == 0 && r.defaultMode() == sessionMode
 }

@@ -22,7 +22,7 @@ func poolLines(text string) string {
 }
 
 func withDatabase(section, name string) roletest.Cluster {
-	return newInventory(section, fmt.Sprintf("databases: [{name: app}, {name: %q}]", name))
+	return newInventory("pool_mode: transaction\n"+section, fmt.Sprintf("databases: [{name: app}, {name: %q}]", name))
 }
 
 func TestEveryDatabaseGetsTheSamePool(t *testing.T) {

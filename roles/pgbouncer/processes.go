@@ -158,8 +158,8 @@ func (r *Role) multiProcessFiles(o *runner.Observer, n int) []modules.Module {
 		steps = append(steps,
 			modules.Template{Path: p.Config(), Text: processText, Attributes: privateAttributes(), Data: map[string]any{
 				"Process": p, "Peers": r.wantedProcesses(), "Port": r.Port, "Databases": listedDatabases(o.View),
-				"Server": lookupConninfo(o.View), "PoolSize": r.poolSize(o.View, n),
-				"Unnamed": hasUnlistedDatabases(o.View), "FormatMode": r.formatPoolMode,
+				"Server": lookupConninfo(o.View), "FormatLimits": r.formatLimits(o.View, n),
+				"Unnamed": r.sizesFallback(o.View), "Users": r.listUserLines(o.View, n), "FormatMode": r.formatPoolMode,
 			}})
 	}
 	return steps

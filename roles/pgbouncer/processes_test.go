@@ -18,7 +18,7 @@ import (
 // withProcesses is a cluster whose balancers have that many processes.
 func withProcesses(t *testing.T, n int, more string) roletest.Cluster {
 	t.Helper()
-	return inFront(t, fmt.Sprintf("{%s, processes: %d%s}", password, n, more))
+	return inFront(t, fmt.Sprintf("{%s, pool_mode: transaction, processes: %d%s}", password, n, more))
 }
 
 // newBalancer returns a machine that treats the extra processes as systemd does: a start or restart of the first starts
@@ -136,7 +136,7 @@ func TestAnotherNumberOfProcesses(t *testing.T) {
 		c := withProcesses(t, 1, x.more)
 		with := func(n int) roletest.Cluster {
 			for _, host := range c.Hosts {
-				host.Sections["pgbouncer"] = fmt.Sprintf("{%s, processes: %d%s}", password, n, x.more)
+				host.Sections["pgbouncer"] = fmt.Sprintf("{%s, pool_mode: transaction, processes: %d%s}", password, n, x.more)
 			}
 			return c
 		}

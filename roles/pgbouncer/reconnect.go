@@ -63,6 +63,9 @@ func (r *Role) reconnectIfChanged(ctx context.Context, t *runner.Target) error {
 		}
 		t.Skip(ctx, "comparison of the settings", fmt.Sprint("PgBouncer reconnects in any case: ", unknown))
 	}
+	if digest != "" { // a connection of a transaction pool may have a former client's settings
+		digest += r.describeModes()
+	}
 	// A reload is not enough. A server connection keeps the settings that it started with, and PgBouncer passes some
 	// settings of its first connection to all later clients.
 	if err := t.Ensure(ctx, reconnectStep(consoles, digest)); err != nil || unknown != nil {
@@ -117,7 +120,7 @@ const closeTimeout = 5 * time.Second
 // recycleConnections is the action of reconnect.yml.
 //
 // Bounded: by closeTimeout. PgBouncer closes the remaining connections by itself.
-func recycleConnections(ctx context.Context, t *runner.Target) error {
+func (r *Role) recycleConnections(ctx context.Context, t *runner.Target) error {
 	consoles, err := listConsoles(ctx, t.Observer)
 	if err != nil {
 		return err
@@ -129,6 +132,9 @@ func recycleConnections(ctx context.Context, t *runner.Target) error {
 	replace := func(ctx context.Context, h modules.Host) error {
 		if err := reconnectAll(ctx, h, consoles); err != nil {
 			return err
+		}
+		if t.Given["disconnect"] != "" { // from 1.26 on, PgBouncer keeps default_transaction_read_only for each client
+			return r.disconnectClients(ctx, h, t.Observer)
 		}
 		ctx, cancel := context.WithTimeout(ctx, closeTimeout)
 		defer cancel()
@@ -149,6 +155,13 @@ func recycleConnections(ctx context.Context, t *runner.Target) error {
 		Label:   modules.Verb("replace").Of(reconnectName),
 		Summary: "replaced", Apply: replace,
 	}))
+}
+
+func validateTrue(_ *runner.View, value string) error {
+	if value != "true" {
+		return fmt.Errorf(`%q is not allowed: use "true", or leave the variable out`, value)
+	}
+	return nil
 }
 
 // console is the admin console of a process.

@@ -50,7 +50,7 @@ func TestASurplusProcessThatCrashesEnds(t *testing.T) {
 	h.Delete("/run/pgbouncer-process-3")
 	h.SetUnit(modules.Unit{Name: sibling(3), UnitFileState: "static", ActiveState: "activating", SubState: "auto-restart"})
 	for _, host := range c.Hosts {
-		host.Sections["pgbouncer"] = fmt.Sprintf("{%s, processes: 2}", password)
+		host.Sections["pgbouncer"] = fmt.Sprintf("{%s, pool_mode: transaction, processes: 2}", password)
 	}
 	h.ClearLog()
 	runSite(t, c, h, true)
@@ -65,7 +65,7 @@ func TestTheOnlyProcessGetsThePort(t *testing.T) {
 	c, h := withProcesses(t, 2, ""), newBalancer()
 	runSite(t, c, h, false)
 	for _, host := range c.Hosts {
-		host.Sections["pgbouncer"] = "{" + password + "}"
+		host.Sections["pgbouncer"] = "{pool_mode: transaction, " + password + "}"
 	}
 	runSite(t, c, h, false)
 	h.SetUnit(modules.Unit{Name: "pgbouncer.service", LoadState: "loaded", UnitFileState: "enabled", ActiveState: "failed"})

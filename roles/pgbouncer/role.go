@@ -38,17 +38,22 @@ const (
 type Role struct {
 	// The pooler's TCP port on each host. The default is PgBouncer's own.
 	Port int `yaml:"port"`
-	// How long a client keeps a connection to the server: `transaction` (for one transaction, the default) or `session`
-	// (until it disconnects). In transaction mode these do not work: SET, LISTEN, WITH HOLD cursors and session-level
-	// advisory locks. Clients that need them use the direct address of `pgrun connect`, or a pool in session mode.
-	PoolMode string `yaml:"pool_mode"`
-	// The databases whose pools have another mode, such as `[{name: wiki, pool_mode: session}]`.
+	// How long a client keeps a connection to the server: `session` (until it disconnects) or `transaction` (for one
+	// transaction). The default is `session`. Transaction mode lets thousands of clients share a few connections, and
+	// holds them through a switchover. But what a client leaves in a session, such as a SET, passes to other clients.
+	// See docs/applications.md.
+	PoolMode *string `yaml:"pool_mode"`
+	// The databases whose pools have another mode, such as `[{name: shop, pool_mode: transaction}]`.
 	Databases *[]Database `yaml:"databases"`
-	// The maximum number of server connections for each database in postgres.databases. Other databases get 5, and only
-	// pgrun can use the database postgres. With 0, pgrun computes the size. It takes max_connections, subtracts 22 (for
-	// Patroni, monitoring and operators) and 8 for each pooler process, and divides the rest among the listed databases
-	// and the poolers on balancers. If a listed name contains a character other than ASCII letters, digits, "_", "-" and
-	// ".", PgBouncer cannot distinguish that database from unlisted ones, so they all get this size.
+	// The roles whose pools have another mode, in any database, such as `[{name: web, pool_mode: transaction}]`. This
+	// needs PgBouncer 1.24.
+	Roles *[]User `yaml:"roles"`
+	// The maximum number of server connections for each database in postgres.databases. With 0, a pool in session mode is
+	// limited only by max_connections, and pgrun computes the size of those in transaction mode. It takes
+	// max_connections, subtracts 22 (for Patroni, monitoring and operators) and 8 for each pooler process, and divides the
+	// rest among the listed databases and the poolers on balancers. In transaction mode, other databases get 5, unless a
+	// listed name contains a character other than ASCII letters, digits, "_", "-" and ".": PgBouncer cannot distinguish
+	// that database from unlisted ones, so they all get this size. Only pgrun can use the database postgres.
 	PoolSize int `yaml:"pool_size"`
 	// The maximum number of connected clients. Each uses about 2 kB of memory.
 	MaxClients int `yaml:"max_clients"`
@@ -78,13 +83,13 @@ type Role struct {
 
 // New returns the role with its default settings.
 func New() runner.Role {
-	return &Role{Port: 6432, PoolMode: "transaction", MaxClients: 5000, Processes: 1, WaitForFailover: true,
+	return &Role{Port: 6432, MaxClients: 5000, Processes: 1, WaitForFailover: true,
 		ApplicationNameAddHost: true}
 }
 
 // Validate reports invalid settings.
 func (r *Role) Validate(v *runner.View) {
-	validateMode(v, "pool_mode", r.PoolMode)
+	validateMode(v, "pool_mode", r.defaultMode())
 	if r.MaxClients < 10 || r.MaxClients > 60000 {
 		v.Problem("max_clients", "%d is out of range: use a value from 10 to 60000", r.MaxClients)
 	}
@@ -98,6 +103,7 @@ func (r *Role) Validate(v *runner.View) {
 	r.validatePlace(v)
 	r.validateSizes(v)
 	r.validatePools(v)
+	r.validateUsers(v)
 	r.validateParameters(v)
 	validateNames(v)
 	validateRules(v)
@@ -118,6 +124,9 @@ func (r *Role) validateSizes(v *runner.View) {
 	if n := r.Processes; n < 1 || n > int(maxProcesses) {
 		v.Problem("processes", "%d is out of range: use a value from 1 to %d", n, maxProcesses)
 		return
+	}
+	if r.PoolSize == 0 && !r.hasTransactionPool() {
+		return // the server's own limit applies
 	}
 	key, why, refused := r.checkPoolFit(v, databaseCount(v))
 	// Earlier releases counted only databases whose names need no quoting. A size that they accepted gets a warning.

@@ -159,7 +159,9 @@ func TestValidate(t *testing.T) {
 		{"pool_size: 85", "databases: [{name: a}, {name: b}]", ""},
 		{"pool_size: 86", "databases: [{name: a}, {name: b}]", "problem: pool_size: 86 connections for each of 2 databases"},
 		{"pool_size: 86", "{databases: [{name: a}, {name: b}], parameters: {max_connections: 300}}", ""},
-		{"", "{databases: [{name: a}, {name: b}], parameters: {max_connections: 31}}",
+		{"roles: [{name: a b, pool_mode: session}]", "", "problem: roles[0].name:"},
+		{"roles: [{name: a}]", "", "problem: roles[0].pool_mode:"},
+		{"pool_mode: transaction", "{databases: [{name: a}, {name: b}], parameters: {max_connections: 31}}",
 			"problem: pool_size: postgres.parameters.max_connections is too low to give " +
 				"a connection to each of 2 databases: raise it to 32 or more"},
 		{"", "hba: [{user: +staff, address: 0.0.0.0/0, method: reject}]", "problem: : postgres.hba[0] rejects a group"},

@@ -130,7 +130,7 @@ func (r *Role) explainFullPool(v *runner.View, q queue, server runner.Peer, f ru
 	})
 	database := resolveAlias(v, q.database)
 	sessions := psql.Sessions{
-		Server: server, Role: role, Database: database, InTransaction: r.PoolModeOf(database) != sessionMode,
+		Server: server, Role: role, Database: database, InTransaction: r.PoolModeOf(role, database) != sessionMode,
 	}
 	f.Object = journald.Clean(q.database)
 	f.Harm = fmt.Sprintf("clients of database %q wait for a connection", journald.Clean(database))

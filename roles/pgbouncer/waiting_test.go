@@ -35,7 +35,7 @@ func TestStatusOfWaitingClients(t *testing.T) {
 		"all clients":        {pools: "shop,app,5000,0,3,0\n", hosts: "[]", want: "so it rejects new ones"},
 		"disabled":           {disabled: "1", hosts: "[]", want: `-c 'ENABLE "shop"'`},
 	} {
-		c, h := inFront(t, password), newMachine("1.24.1-1")
+		c, h := inFront(t, password+"\npool_mode: transaction"), newMachine("1.24.1-1")
 		h.Offer(fake.Package{Name: "postgresql-client-17", Version: "17.6-1"})
 		if steps, err := c.Apply(t, "lb1", "pgbouncer", h, false); err != nil {
 			t.Fatalf("%v\n%s", err, steps)

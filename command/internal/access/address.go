@@ -62,6 +62,8 @@ func (c Cluster) decode(h *inventory.Host, section string, role runner.Role) {
 type Request struct {
 	runner.Login
 	IsReplica, IsDirect bool
+	// IsPooled asks for a pool in session mode that the inventory names, but that is not the application's address.
+	IsPooled bool
 	// ByIP ignores pki.names.
 	ByIP bool
 }
@@ -119,13 +121,15 @@ func (c Cluster) listEndpoints(r Request) (endpoints []runner.Door, poolMode str
 	}
 	pooler, isMember := c.findPooler(r.IsReplica)
 	key, isRejected := "writes_port", c.IsRejectedByPooler(r)
+	section, _ := pgbouncer.New().(*pgbouncer.Role)
+	c.decode(pooler, pgbouncer.Name, section)
+	// The balancers have no direct port for reads.
+	usesPool := section.IsPoolWanted(r.Role, r.Database) || r.IsPooled && section.PoolMode != nil || r.IsReplica
 	switch {
 	case pooler == nil:
 		return endpoints, connstring.NoPool
-	case !r.IsDirect && !isRejected:
-		section, _ := pgbouncer.New().(*pgbouncer.Role)
-		c.decode(pooler, pgbouncer.Name, section)
-		return endpoints, section.PoolModeOf(r.Database)
+	case !r.IsDirect && !isRejected && usesPool:
+		return endpoints, section.PoolModeOf(r.Role, r.Database)
 	case isMember && (r.IsReplica || isRejected): // a superuser's rule in pg_hba.conf has its own address
 		return c.listServers(), connstring.NoPool
 	case isMember:

@@ -130,10 +130,4 @@ func formatPq(t Target) string {
 	return t.formatURI(append(t.libpqOptions(), option{"binary_parameters", t.ifPooled("yes")}))
 }
 
-// formatMiniflux keeps no idle connection to a pool in session mode, for which a switchover would have to wait.
-func formatMiniflux(t Target) string {
-	if t.PoolMode == NoPool {
-		return "DATABASE_URL=" + formatPq(t)
-	}
-	return "DATABASE_URL=" + formatPq(t) + "\nDATABASE_MIN_CONNS=0"
-}
+func formatMiniflux(t Target) string { return "DATABASE_URL=" + formatPq(t) }

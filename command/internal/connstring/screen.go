@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"unicode"
 )
@@ -43,10 +44,12 @@ type Screen struct {
 	IsReplica bool
 	// Application equals Direct if there is no pool on the way.
 	Application, Direct Target
-	Driver              Driver // the zero value shows the common strings
-	Password            Password
-	ExecLine            string
-	Notes               []string
+	// Pooled is offered second if the application's address is the direct one. It has no pool if there is none to offer.
+	Pooled   Target
+	Driver   Driver // the zero value shows the common strings
+	Password Password
+	ExecLine string
+	Notes    []string
 }
 
 // ChooseDriver fails if the driver could not find the right server.
@@ -114,12 +117,19 @@ func (s Screen) listAddresses() []string {
 		both = direct
 	}
 	if a.PoolMode == NoPool {
-		return append([]string{"Direct, without a pool, for any client:"}, both...)
+		return slices.Concat([]string{"Direct, without a pool, for any client:"}, both, s.listSessionPool(label))
 	}
 	lines := []string{"For the application, pooled by PgBouncer in " + a.PoolMode + " mode" +
 		a.ifPooled(" (no SET, LISTEN, session locks or temporary tables)") + ":"}
 	lines = append(append(lines, application...), "", "For migrations, dumps, LISTEN and people, direct:")
 	return append(lines, direct...)
+}
+
+func (s Screen) listSessionPool(label func(name, value string) string) []string {
+	if s.Pooled.PoolMode != SessionPool || s.Driver.Name != "" {
+		return nil
+	}
+	return []string{"", "For many short connections, through PgBouncer in session mode:", label("URI", s.Pooled.URI())}
 }
 
 // ReplaceUnprintable replaces characters that would move the cursor or break the line.

@@ -23,9 +23,10 @@ const (
 	PreferStandby = "prefer-standby"
 )
 
-// The values of Target.PoolMode, beside "session".
+// The values of Target.PoolMode.
 const (
 	NoPool          = "none"
+	SessionPool     = "session"
 	TransactionPool = "transaction"
 )
 

@@ -16,7 +16,7 @@ func listChoices() map[string]string {
 		"os.transparent_huge_pages": "never madvise leave", "pgbouncer.pool_mode": "transaction session",
 		"pgbackrest.s3.key_type": "shared auto", "pgbackrest.s3.style": "host path",
 
-		"pgbouncer.databases[].pool_mode": "transaction session",
+		"pgbouncer.databases[].pool_mode": "transaction session", "pgbouncer.roles[].pool_mode": "transaction session",
 
 		"patroni.locale_provider":    providers,
 		"patroni.rto":                "fast norm safe wide",

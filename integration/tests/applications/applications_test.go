@@ -90,6 +90,24 @@ func TestApplicationsBesidePoolers(t *testing.T) {
 	t.Run("misuse", s.checkMisuse)
 }
 
+// TestApplicationsInSessionMode serves the nine clients from pools in session mode.
+func TestApplicationsInSessionMode(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, "applications-session", "processes: 2",
+		"processes: 2\n      roles: [{name: app, pool_mode: session}]")
+	if uri := s.connect(t).Application.URI; !strings.Contains(uri, ":6432/") {
+		t.Fatalf("the application's address is %s", uri)
+	}
+	// As without a pool, drivers keep their prepared SELECT *, which a new column breaks.
+	t.Run("migrations", s.checkMigrations)
+	traffic := s.deploy(t, "first")
+	t.Run("dump", s.checkDump)
+	t.Run("listen", func(t *testing.T) { s.checkListen(t, "$POOLED") })
+	s.Site(t).WantUnchanged(t, 5)
+	traffic.awaitRequests(t)
+	s.wantAnswer(t, "SELECT count(*) FROM orders", strconv.Itoa(traffic.stop(t)))
+}
+
 func (s site) wantAnswer(t *testing.T, query, want string) {
 	t.Helper()
 	if got := s.runShell(t, `psql "$POOLED" -XAtc "`+query+`"`); got != want {

@@ -36,13 +36,13 @@ func TestBenchClients(t *testing.T) {
 	useExample(t, c, "reference")
 	harness.Must(t, os.Mkdir(filepath.Join(c.Dir, "host_vars"), 0o700))
 	harness.WriteFile(t, filepath.Join(c.Dir, "host_vars", "lb2.yml"), "pgbouncer: {application_name_add_host: true}\n")
-	c.Site(t).Want(t, 0)
+	c.Site(t, "-e", "{pgbouncer: {pool_mode: session}}").Want(t, 0)
 	c.AwaitMembers(t, time.Minute)
 	leader := c.Leader(t)
 	paths := []clientPath{
 		{name: "pgbench -S, 16 clients, direct", host: leader, port: 5432},
-		{name: "through HAProxy", host: c.Host("lb1"), port: 5000, minRatio: 0.65},
-		{name: "through the pooler", host: c.Host("lb1"), port: 6432, minRatio: 0.55},
+		{name: "the first address, through HAProxy", host: c.Host("lb1"), port: 5000, minRatio: 0.65},
+		{name: "through the pooler, in session mode", host: c.Host("lb1"), port: 6432, minRatio: 0.55},
 		{name: "the same with application_name_add_host", host: c.Host("lb2"), port: 6432, addsHost: true},
 	}
 	client := newPgbenchClient(t, c, leader)

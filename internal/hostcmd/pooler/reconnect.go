@@ -38,7 +38,18 @@ func newConsoleCommand(name string, work func(context.Context, console) error) h
 			Host: args[0], Port: port, Database: "pgbouncer", User: admin, SSLMode: "disable",
 			Dial: new(net.Dialer).DialContext,
 		}
-		return 0, login.Session(ctx, func(c *pgclient.Conn) error { return work(ctx, c.Query) })
+		return 0, login.Session(ctx, func(shared *pgclient.Conn) error {
+			return work(ctx, func(waiting context.Context, command string) (reply pgclient.Reply, _ error) {
+				if command != "PAUSE" {
+					return shared.Query(waiting, command)
+				}
+				// It blocks its connection. The end of the wait must send no cancel request, which would end the pause.
+				return reply, login.Session(ctx, func(own *pgclient.Conn) error {
+					_, err := own.Query(waiting, command)
+					return err
+				})
+			})
+		})
 	}
 	return helper.Command{Name: name, Needs: 2, Run: run}
 }
@@ -80,7 +91,20 @@ func awaitLogins(ctx context.Context, query console, timeout time.Duration) erro
 }
 
 func hasPendingLogin(pools pgclient.Reply) bool {
-	at := slices.IndexFunc(pools.Columns, func(c pgclient.Column) bool { return c.Name == "sv_login" })
-	return at >= 0 &&
-		slices.ContainsFunc(pools.Rows, func(row []*string) bool { return row[at] != nil && *row[at] != "0" })
+	return hasRow(pools, func(row row) bool { return row("sv_login") != "" && row("sv_login") != "0" })
+}
+
+// row returns the value of a column, or "".
+type row func(column string) string
+
+func hasRow(table pgclient.Reply, matches func(row) bool) bool {
+	return slices.ContainsFunc(table.Rows, func(values []*string) bool {
+		return matches(func(column string) string {
+			at := slices.IndexFunc(table.Columns, func(c pgclient.Column) bool { return c.Name == column })
+			if at < 0 || values[at] == nil {
+				return ""
+			}
+			return *values[at]
+		})
+	})
 }

@@ -192,8 +192,10 @@ func (s *series) adviseReadOnly(from source) advice.Advice {
 		return advice.Say("remove default_transaction_read_only from the role's settings, or READ ONLY from the client")
 	}
 	if from.hasPooler {
-		return advice.Say("a client's SET stays on a connection of PgBouncer's pool; ").
-			Add(pooling.AdviseReconnect("let clients use BEGIN READ ONLY, or " + pooling.UseDirect))
+		return advice.Say("a client's SET or a former default stays on a connection of PgBouncer's pool; ").
+			Add(pooling.AdviseReconnect("let clients use BEGIN READ ONLY, or "+pooling.UseDirect)).
+			Say("; if clients then still cannot write, as from PgBouncer 1.26 on, ").
+			Run("reconnect.yml", "-e", "disconnect=true")
 	}
 	list := strings.ReplaceAll(strings.Trim(fmt.Sprint(pids[:min(len(pids), maxPIDs)]), "[]"), " ", ", ")
 	end := "SELECT pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_activity " +

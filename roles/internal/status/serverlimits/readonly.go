@@ -92,14 +92,24 @@ func (s ReadOnlyScope) toFinding(ctx context.Context, o *runner.Observer, databa
 	if s.File != "" {
 		f.Harm = "clients cannot write on " + o.Host.Name
 		return f.Cure(readOnlySetting+" is on for all databases",
-			advice.Say("if that is wanted, add it to postgres.parameters; otherwise, ").Add(s.adviseRemoval(ctx, o)))
+			advice.Say("if that is wanted, add it to postgres.parameters; otherwise, ").Add(s.adviseRemoval(ctx, o)).
+				Add(adviseDisconnect(o.View)))
 	}
 	what := readOnlySetting + " is on in " + nameDatabase(database)
 	if s.Role != "" {
 		what, f.Harm = what+" for "+nameRole(s.Role), nameRole(s.Role)+" cannot write in "+nameDatabase(database)
 	}
 	return f.Cure(what,
-		advice.Say("if that is wanted, add it to the inventory's settings; otherwise, ").Add(s.adviseReset(o.View)))
+		advice.Say("if that is wanted, add it to the inventory's settings; otherwise, ").Add(s.adviseReset(o.View)).
+			Add(adviseDisconnect(o.View)))
+}
+
+// adviseDisconnect is for PgBouncer 1.26 and later, which give each client the value that the pool has cached.
+func adviseDisconnect(v *runner.View) (cure advice.Advice) {
+	if v.Size("poolers") == 0 {
+		return cure
+	}
+	return advice.Say("; if PgBouncer's clients then still cannot write, ").Run("reconnect.yml", "-e", "disconnect=true")
 }
 
 func (s ReadOnlyScope) adviseRemoval(ctx context.Context, o *runner.Observer) advice.Advice {
@@ -127,7 +137,7 @@ func (x *examination) examineReadOnly(ctx context.Context) {
 	f := scopes[i].toFinding(ctx, x.Observer, x.suspect.Database)
 	if isWanted {
 		f = f.Cure(f.What, advice.Say("stop the client that writes, or turn the setting off in the inventory and ").
-			Run("site.yml"))
+			Run("site.yml").Add(adviseDisconnect(x.View)))
 	}
 	x.findings = append(x.findings, f)
 }
