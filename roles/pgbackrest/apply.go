@@ -77,7 +77,15 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := pki.Ensure(ctx, t, Name); err != nil {
 		return err
 	}
-	if err := r.applyConfig(ctx, t); err != nil {
+	kept, err := r.keepRetention(ctx, t.Observer)
+	if err != nil {
+		return err
+	}
+	if kept != r {
+		t.Warn("this host keeps its former retention, since the inventory's may delete backups. To apply that, run "+
+			"`pgrun site.yml -e consent=%s`", t.Cluster)
+	}
+	if err := kept.applyConfig(ctx, t); err != nil {
 		return err
 	}
 	if err := r.refuseUnreadable(ctx, t); err != nil {

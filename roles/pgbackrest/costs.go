@@ -28,8 +28,12 @@ func (r *Role) measureLostBackups(ctx context.Context, e *cost.Estimate) error {
 	if err != nil {
 		return err
 	}
+	kept, err := r.keepRetention(ctx, e.Observer)
+	if err != nil {
+		return err
+	}
 	if present != "" {
-		backupexpire.MeasureLoss(ctx, e, present, r.renderConfig(e.View, sizing{}))
+		backupexpire.MeasureLoss(ctx, e, present, kept.renderConfig(e.View, sizing{}))
 	}
 	return nil
 }

@@ -52,6 +52,7 @@ func (r *Role) backupSettings(v *runner.View, facts runner.Facts) backup.Setting
 		Standby: r.runsTLSServer(v) && rest.Undelayed(v) > 1 && r.Options.Find("backup", "backup-standby") != "n",
 		Socket:  hostInfoOf(v.Host).Socket, Port: hostInfoOf(v.Host).Port,
 		Metrics: pgmonitor.TextFilesOf(v), Missing: missingWALDir(v), IsAlone: v.Size(group) < 2,
+		Expiry: r.describeExpiry(),
 		Trial: backup.Trial{
 			Scheduled: r.Schedule.Trial != "", Unit: l.restoreTestName(), Folder: r.restoreTestDir(), Report: r.reportPath(),
 			Config: l.restoreTestConfig(), GetWAL: l.getWALPath(), Major: major, Bin: (&postgres.Role{}).Paths(major, "").Bin,

@@ -94,11 +94,14 @@ func (r *run) admitCosts(_ context.Context, cluster string, costs []runner.Cost)
 	}
 }
 
-// confirmBackupLoss reports whether the run may go on. Only an operator at a terminal is asked.
+// confirmBackupLoss reports whether the run may go on. A host that configures itself may, since it keeps its retention.
 func (r *run) confirmBackupLoss(cluster string) bool {
 	agreed := strings.Split(strings.ReplaceAll(r.plan.given[runner.Consent().Name], " ", ""), ",")
-	if o := r.options; o.Check || o.Unattended || o.ReadAnswer == nil || slices.Contains(agreed, cluster) {
+	switch o := r.options; {
+	case o.Check || o.Unattended || slices.Contains(agreed, cluster):
 		return true
+	case o.ReadAnswer == nil:
+		return o.Local
 	}
 	typed, err := r.options.ReadAnswer(r.connecting, true, func() {
 		r.emitEvent(runner.Event{
@@ -117,7 +120,7 @@ func (r *run) refuseBackupLoss(cluster, host string) {
 		return
 	}
 	refusal := runner.Refusing("the loss of backups was not confirmed").
-		Because("the name of the cluster was not typed, so nothing was changed").
+		Because("that needs your consent, so nothing was changed").
 		Next("to keep the backups, undo the change in the inventory").
 		Next("or run this again with -e consent=%s", cluster)
 	r.dropHost(host, "", &workerFailure{convertRefusal(refusal)})

@@ -29,16 +29,17 @@ func TestCostsAreAdmittedOrRefused(t *testing.T) {
 		kind, typed, consent       string
 		check, hasLimit, isRefused bool
 	}{
-		"a script":          {kind: "backups"},
-		"the name is typed": {kind: "backups", typed: "orders", hasLimit: true},
-		"another answer":    {kind: "backups", typed: "yes", isRefused: true},
-		"no answer":         {kind: "backups", typed: "EOF", isRefused: true},
-		"consent":           {kind: "backups", typed: "no", consent: "orders"},
-		"another's consent": {kind: "backups", typed: "no", consent: "staging", isRefused: true},
-		"a check":           {kind: "backups", typed: "no", check: true},
-		"no limit":          {kind: "clients", typed: "no"},
-		"a limit":           {kind: "clients", hasLimit: true, isRefused: true},
-		"a check's limit":   {kind: "clients", hasLimit: true, check: true, isRefused: true},
+		"a script":           {kind: "backups", isRefused: true},
+		"a script's consent": {kind: "backups", consent: "orders"},
+		"the name is typed":  {kind: "backups", typed: "orders", hasLimit: true},
+		"another answer":     {kind: "backups", typed: "yes", isRefused: true},
+		"no answer":          {kind: "backups", typed: "EOF", isRefused: true},
+		"consent":            {kind: "backups", typed: "no", consent: "orders"},
+		"another's consent":  {kind: "backups", typed: "no", consent: "staging", isRefused: true},
+		"a check":            {kind: "backups", typed: "no", check: true},
+		"no limit":           {kind: "clients", typed: "no"},
+		"a limit":            {kind: "clients", hasLimit: true, isRefused: true},
+		"a check's limit":    {kind: "clients", hasLimit: true, check: true, isRefused: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l, path := newLab(t), filepath.Join(t.TempDir(), "inventory.yml")

@@ -46,7 +46,8 @@ func shortenRetention(t *testing.T, c *harness.Cluster) {
 	t.Log(answerSite(t, c, "no").Want(t, harness.ExitRefused).WantMentions(t, loss, "was not confirmed").Stdout)
 	answerSite(t, c, "production", "-t", "pgbackrest").Want(t, 0).WantMentions(t, loss, "type the name")
 	c.Site(t, "-t", "pgbackrest", "-e", "{pgbackrest: {keep_full: 9}}", "-e", "consent=production").Want(t, 0)
-	t.Log(harness.Run(t, "site.yml", "-i", c.Inventory()).Want(t, 0).
+	harness.Run(t, "site.yml", "-i", c.Inventory()).Want(t, harness.ExitRefused).WantMentions(t, loss)
+	t.Log(harness.Run(t, "site.yml", "-i", c.Inventory(), "-e", "consent=production").Want(t, 0).
 		WantMentions(t, "changing pgbackrest.keep_full: "+loss).Stdout)
 	if left := backUp(); left != 1 {
 		t.Errorf("%d full backups are left, but the plan said that only the new one stays", left)

@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -15,7 +16,7 @@ import (
 // noProtocolTimeout is the longest that pgBackRest accepts. Its timeouts are fixed, and end work that moves.
 const noProtocolTimeout = "--protocol-timeout=604800"
 
-// attempt is one run of `pgbackrest backup`.
+// attempt is one run of `pgbackrest backup` or `pgbackrest expire`.
 type attempt struct {
 	host
 	repository int
@@ -23,21 +24,28 @@ type attempt struct {
 	phases     chan phase // as they begin
 }
 
-// run takes the backup, and ends it if one of its phases stands still.
-func (b *attempt) run(ctx context.Context, kind, from string) error {
+func (b *attempt) takeBackup(ctx context.Context, kind, from string) error {
+	return b.run(ctx, b.newPhase("start", readIOPulse), []string{
+		"backup", verboseOption, noProtocolTimeout, "--db-timeout=604000", "--archive-timeout=86400", "--no-expire-auto",
+		"--type=" + kind,
+	}, from)
+}
+
+// run runs pgBackRest, and ends it if one of its phases stands still.
+func (b *attempt) run(ctx context.Context, first *phase, command []string, options ...string) error {
 	running, kill := context.WithCancel(ctx)
 	defer kill()
 	b.phases = make(chan phase)
 	b.log = &console{out: b.Out, onInfo: func(message string) { b.enterPhase(running, b.findPhase(message)) }}
-	c := b.newCommand(running, "pgbackrest", "backup", verboseOption, noProtocolTimeout, "--db-timeout=604000",
-		"--archive-timeout=86400", "--stanza="+b.Stanza, "--type="+kind, "--repo="+strconv.Itoa(b.repository), from)
+	c := b.newCommand(running, slices.Concat([]string{"pgbackrest"}, command,
+		[]string{"--stanza=" + b.Stanza, "--repo=" + strconv.Itoa(b.repository)}, options)...)
 	c.Stdout = b.log
 	exited := make(chan error, 1)
 	go func() {
 		exited <- c.Run()
 		b.enterPhase(running, &phase{})
 	}()
-	standstill := b.followPhases(ctx)
+	standstill := b.followPhases(ctx, *first)
 	kill()
 	failure := <-exited
 	return cmp.Or(standstill, failure)
@@ -54,8 +62,8 @@ func (b *attempt) enterPhase(ctx context.Context, next *phase) {
 	}
 }
 
-func (b *attempt) followPhases(ctx context.Context) error {
-	for current := *b.newPhase("start", readIOPulse); current.read != nil; {
+func (b *attempt) followPhases(ctx context.Context, current phase) error {
+	for current.read != nil {
 		var next phase
 		if err := current.watch(ctx, func(ctx context.Context) error {
 			select {
@@ -92,7 +100,7 @@ func (b *attempt) findPhase(message string) (p *phase) {
 	case strings.Contains(message, "backup stop and wait"):
 		p = b.newPhase("end", readIOPulse)
 	case strings.HasPrefix(message, "new backup label"):
-		p = b.newPhase("expiry", readCPUPulse)
+		p = b.newPhase("end", readCPUPulse)
 	case segments != nil && segments[2] == "": // before the files, so a broken archiver can fail it early
 		p = b.newArchivePhase("wait for earlier WAL", segments[1], segments[1], b.newPhase("files", b.log.readCopy))
 		p.timeout = repo.MaxArchiverSilence

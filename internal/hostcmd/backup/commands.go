@@ -33,6 +33,7 @@ type Settings struct {
 	Missing      string         `json:"missing"`            // the directory for the count of missing WAL
 	CatchUp      string         `json:"catch_up,omitempty"` // the unit that takes a backup when WAL is missing
 	IsAlone      bool           `json:"alone,omitempty"`    // no other host takes backups at the same time
+	Expiry       Expiry         `json:"expiry,omitzero"`
 	Trial        Trial          `json:"trial"`
 }
 

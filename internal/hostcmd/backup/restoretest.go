@@ -248,15 +248,11 @@ func (t *restoreTest) restoreBackup(ctx context.Context) error {
 		options = []string{"--repo=" + strconv.Itoa(t.backup.Database.Repository), "--set=" + t.backup.Label}
 	}
 	if t.backup.Error {
-		// From 2.60 on, pgBackRest aborts a restore at a file with page checksum errors. Earlier versions reject the option.
-		text, _ := t.captureOutput(ctx, "pgbackrest", "version")
-		version := majorMinor.FindStringSubmatch(text)
-		if version == nil {
-			return errors.New("pgbackrest printed no version")
+		despite, err := t.allowDamage(ctx)
+		if err != nil {
+			return err
 		}
-		if slices.Compare([]int64{parseNumber(version[1]), parseNumber(version[2])}, []int64{2, 60}) >= 0 {
-			options = append(slices.Clip(options), "--no-checksum-page-error")
-		}
+		options = slices.Concat(options, despite)
 	}
 	get, err := t.renderRestoreCommand()
 	if err != nil {

@@ -39,17 +39,25 @@ func (h host) takeBackups(ctx context.Context, args []string) (code int, _ error
 		return 1, nil
 	}
 	for _, number := range slices.Sorted(maps.Keys(h.Repositories)) {
-		if h.Standby {
-			if h.runBackup(ctx, args[0], number, "--backup-standby") {
-				continue
-			}
-			fmt.Fprintln(h.Err, "The backup from a replica failed: taking it from the leader.")
-		}
-		if !h.runBackup(ctx, args[0], number, "--no-backup-standby") {
+		if !h.backUpTo(ctx, args[0], number) {
 			code = 1
+		} else if err := h.expireBackups(ctx, number); err != nil {
+			code = 1
+			fmt.Fprintln(h.Err, "ERROR: the backup is complete, but the expiry of older ones failed:", err)
 		}
 	}
 	return code, nil
+}
+
+// backUpTo reports whether a replica, or else the leader, was backed up.
+func (h host) backUpTo(ctx context.Context, kind string, repository int) bool {
+	if h.Standby {
+		if h.runBackup(ctx, kind, repository, "--backup-standby") {
+			return true
+		}
+		fmt.Fprintln(h.Err, "The backup from a replica failed: taking it from the leader.")
+	}
+	return h.runBackup(ctx, kind, repository, "--no-backup-standby")
 }
 
 // isLeader reports whether PostgreSQL on this host is the leader. The argument "before" is an optional command prefix
@@ -71,7 +79,7 @@ func (h host) runBackup(ctx context.Context, kind string, repository int, from s
 	wait := phase{what: "backup (wait for another)", read: readClock}
 	for seen := time.Now(); time.Since(seen) < gauge.Limit(ctx, gauge.Standstill); {
 		b := &attempt{host: h, repository: repository}
-		err := b.run(ctx, kind, from)
+		err := b.takeBackup(ctx, kind, from)
 		if err == nil {
 			return true
 		}

@@ -20,12 +20,13 @@ func TestTakeBackup(t *testing.T) {
 		{true, "repo=1", one + leaderOne + two, 1},
 	} {
 		b := newBackupHost(t)
+		b.settings.Expiry.IsOff = true
 		b.settings.Standby, b.settings.Repositories = x.standby, map[int]string{1: "backup1", 2: "s3"}
 		b.writeFile("pgbackrest", "#!/bin/sh\necho \"$*\" >>calls\ncase \"$*\" in *"+x.fails+"*) exit 56 ;; esac\n")
 		c := b.buildCommand("take-backup", "diff")
 		out, _ := c.CombinedOutput()
 		calls := strings.ReplaceAll(b.readFile("calls"), "backup --log-level-console=detail --protocol-timeout=604800 "+
-			"--db-timeout=604000 --archive-timeout=86400 --stanza=orders --type=diff ", "")
+			"--db-timeout=604000 --archive-timeout=86400 --no-expire-auto --type=diff --stanza=orders ", "")
 		if calls != x.want || c.ProcessState.ExitCode() != x.code {
 			t.Errorf("%+v: %v\n%s%s", x, c.ProcessState, calls, out)
 		}
@@ -75,8 +76,9 @@ func TestDifferentialReplacesBrokenIncremental(t *testing.T) {
 		{"incr", "incr1", eof + " while reading line", "incr1 incr2 ", 1},
 	} {
 		b := newBackupHost(t)
+		b.settings.Expiry.IsOff = true
 		b.settings.Standby, b.settings.Repositories = false, map[int]string{1: "backup1", 2: "s3"}
-		b.writeFile("pgbackrest", "#!/bin/sh\ncall=${7#*=}${8#*=}\nprintf '%s ' $call >>calls\n"+
+		b.writeFile("pgbackrest", "#!/bin/sh\ncall=${7#*=}${9#*=}\nprintf '%s ' $call >>calls\n"+
 			"case $call in "+x.fails+") echo 'P00  ERROR: "+x.message+"'; exit 42 ;; esac\n")
 		c := b.buildCommand("take-backup", x.kind)
 		out, _ := c.CombinedOutput()

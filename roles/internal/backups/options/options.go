@@ -125,3 +125,23 @@ func ChooseRestoreProcesses(v *runner.View, automatic int) int {
 	p, _ := runner.Published[Published](v.Host, "pgbackrest")
 	return cmp.Or(p.RestoreProcesses, automatic)
 }
+
+// KeepDiff is the option that limits the number of differential backups.
+const KeepDiff = "repo-retention-diff"
+
+// WithKeepDiff returns a copy that keeps so many differential backups, or all for 0.
+func (s *Sections) WithKeepDiff(count int) *Sections {
+	var changed Sections
+	if s != nil {
+		changed = *s
+	}
+	changed.Global, changed.Backup = maps.Clone(changed.Global), maps.Clone(changed.Backup)
+	delete(changed.Global, KeepDiff)
+	delete(changed.Backup, KeepDiff)
+	if count > 0 {
+		own := map[string]any{KeepDiff: count}
+		maps.Copy(own, changed.Backup)
+		changed.Backup = own
+	}
+	return &changed
+}

@@ -115,6 +115,27 @@ func MeasureLoss(ctx context.Context, e *cost.Estimate, present, wanted string) 
 	}
 }
 
+// Retention is how long a repository keeps its backups. 0 keeps everything.
+type Retention struct{ Days, Full, Diff int }
+
+// FindLongerRetention returns the retention of the present pgbackrest.conf, if the wanted one might delete backups
+// sooner.
+func FindLongerRetention(present, wanted string) (Retention, bool) {
+	for _, old := range parseRepos(present) {
+		for _, next := range parseRepos(wanted) {
+			was, now := old.policy, next.policy
+			switch isShorter := was.isByTime != now.isByTime || isLower(was.full, now.full) || isLower(was.diff, now.diff); {
+			case was.full == 0 || now.full == 0 || !isShorter: // a backup host's repository has its retention there
+			case was.isByTime:
+				return Retention{Days: was.full, Diff: was.diff}, true
+			default:
+				return Retention{Full: was.full, Diff: was.diff}, true
+			}
+		}
+	}
+	return Retention{}, false
+}
+
 // findSuccessor returns the policy of the repository to which the backups may have been moved, or else the old one.
 func findSuccessor(after map[location]policy, old repoConfig) policy {
 	for l, p := range after {
