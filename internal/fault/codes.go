@@ -138,6 +138,7 @@ const (
 	RepositoryEmpty       Code = "repository-empty"
 	RepositoryOwner       Code = "repository-owner"
 	ForeignRepository     Code = "foreign-repository"
+	NoRepository          Code = "no-repository"
 	BackupMissing         Code = "backup-missing"
 	BackupOverdue         Code = "backup-overdue"
 	BackupFailed          Code = "backup-failed"

@@ -58,7 +58,6 @@ func (r *Role) validateSlots(v *runner.View) {
 	if len(r.Slots) == 0 {
 		return
 	}
-	parameters, _ := postgresSection(v).Settings()
 	for _, name := range member.SortedNames(r.Slots) {
 		s, key := r.Slots[name].withDefaults(), "slots."+name
 		switch {
@@ -67,12 +66,12 @@ func (r *Role) validateSlots(v *runner.View) {
 		case member.OwnsSlot(v, name):
 			v.Problem(key, "is the slot of a member, which Patroni manages itself: choose another name")
 		case s.State != slotAbsent:
-			s.validateDefinition(v, key, parameters["wal_level"])
+			s.validateDefinition(v, key)
 		}
 	}
 }
 
-func (s Slot) validateDefinition(v *runner.View, key, walLevel string) {
+func (s Slot) validateDefinition(v *runner.View, key string) {
 	switch {
 	case s.State != "" && s.State != "present":
 		v.Problem(key+".state", "%q is not a state; use \"present\" or \"absent\"", s.State)
@@ -84,9 +83,14 @@ func (s Slot) validateDefinition(v *runner.View, key, walLevel string) {
 		v.Problem(key+".type", "%q is not a type of slot; use \"physical\" or \"logical\"", s.Type)
 	case s.Database == "":
 		v.Problem(key, "a logical slot needs a database: set \"database: NAME\"")
-	case !strings.EqualFold(walLevel, member.Logical):
+	case !allowsLogicalSlots(v):
 		v.Problem(key, "a logical slot needs wal_level: logical in postgres.parameters")
 	}
+}
+
+func allowsLogicalSlots(v *runner.View) bool {
+	parameters, _ := postgresSection(v).Settings()
+	return strings.EqualFold(parameters["wal_level"], member.Logical)
 }
 
 // slotSettings returns the slots in the format of the dynamic configuration.
@@ -108,6 +112,9 @@ func slotSettings(slots map[string]Slot) settings.Map {
 // applySlots declares the permanent slots to Patroni and waits until the members have them. It must run after the
 // databases are created, because logical slots need them.
 func (r *Role) applySlots(ctx context.Context, t *runner.Target) error {
+	if len(r.Slots) == 0 && allowsLogicalSlots(t.View) {
+		return t.Ensure(ctx, r.declareSlots(t, settings.Map{}))
+	}
 	if len(r.Slots) == 0 {
 		return nil
 	}
@@ -124,10 +131,12 @@ func (r *Role) applySlots(ctx context.Context, t *runner.Target) error {
 	}
 	wanted := settings.Map{member.SlotsKey: slotSettings(possible)}
 	var names []string
+	var drops []modules.Module
 	missing := r.missingSlots(live)
 	for _, name := range member.SortedNames(possible) {
 		switch s := possible[name]; {
 		case s.State == slotAbsent:
+			drops = append(drops, clientslot.DropUndeclared(t, live.Find(name))...)
 		case slices.Contains(missing, name) && s.isBlocked(live):
 			// Not a failure: that would leave the leader out of the rest of the run, and after a promotion without backups.
 			t.Warn("%s", s.explainMissing(name, live).Text)
@@ -135,7 +144,7 @@ func (r *Role) applySlots(ctx context.Context, t *runner.Target) error {
 			names = append(names, name)
 		}
 	}
-	if err := t.Ensure(ctx, r.declareSlots(t, wanted), clientslot.UntilCreated(t, names)); err != nil {
+	if err := t.Ensure(ctx, append(drops, r.declareSlots(t, wanted), clientslot.UntilCreated(t, names))...); err != nil {
 		return err
 	}
 	if err := r.releaseSlots(ctx, t, live); err != nil {
@@ -316,9 +325,11 @@ func (s Slot) explainMissing(name string, live member.LiveSlots) runner.Finding 
 	return f.Cure(lacks, advice.Say("to create the slot, or see why that fails, ").Run("site.yml"))
 }
 
-// slotFaults returns a fault for each permanent slot that is missing, has lost its WAL or has a gap.
+// slotFaults returns a fault for each permanent slot that is missing, has lost its WAL or has a gap, and for each
+// logical slot that a failover would lose.
 func (r *Role) slotFaults(ctx context.Context, o *runner.Observer, node rest.Node) ([]runner.Finding, error) {
-	if len(r.Slots) == 0 || !node.Up() || !node.TakesWrites() && r.effectiveTags().NoFailover {
+	mayHaveSlots := len(r.Slots) > 0 || node.TakesWrites() && allowsLogicalSlots(o.View)
+	if !mayHaveSlots || !node.Up() || !node.TakesWrites() && r.effectiveTags().NoFailover {
 		return nil, nil
 	}
 	live, err := member.ReadSlots(ctx, o, o)
@@ -330,6 +341,9 @@ func (r *Role) slotFaults(ctx context.Context, o *runner.Observer, node rest.Nod
 		return clientslot.FindUncopied(o.Host.Name, r.listLogicalSlots(), live, shared), nil
 	}
 	faults := clientslot.FindBroken(r.missingSlots(member.LiveSlots{}), live, shared)
+	if shared != nil && rest.Undelayed(o.View) > 1 {
+		faults = append(faults, clientslot.FindUndeclared(live, shared, r.LoseSlots)...)
+	}
 	for _, name := range r.missingSlots(live) {
 		faults = append(faults, r.Slots[name].withDefaults().explainMissing(name, live))
 	}

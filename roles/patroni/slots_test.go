@@ -144,7 +144,7 @@ func TestANewLogicalSlotRestartsTheReplicas(t *testing.T) {
 
 func TestOtherRunsLeaveTheSlotsOfAnImportAlone(t *testing.T) {
 	const inEtcd = `{"slots":{"pgrun_import_app":{"database":"app"}},
-"ignore_slots":[{"database":"app","pgrun_import":"pgrun_import_app"}]}`
+"ignore_slots":[{"database":"app","pgrun_import":"pgrun_import_app"},{"type":"logical","pgrun_keep_lost":true}]}`
 	synctest.Test(t, func(t *testing.T) {
 		m, c := newMachine(t, "db1"), withSlots("unmanaged: remove")
 		apply(t, c, "db1", m, false)
@@ -171,10 +171,11 @@ func TestPatroniMayNotReplaceALostSlot(t *testing.T) {
 		m.slots = `{"slots":[{"name":"wal","type":"physical","active":true}]}`
 		apply(t, withSlots(""), "db1", m, false)
 		m.settings["ignore_slots"] = []any{map[string]any{"name": "theirs"}}
+		const always = "[map[name:theirs] map[pgrun_keep_lost:true type:logical]"
 		for _, x := range []struct{ section, want string }{
-			{"slots: {wal: {}}", "[map[name:theirs] map[name:wal pgrun_keep_lost:true]]"},
-			{"", "[map[name:theirs] map[name:wal pgrun_keep_lost:true]]"},
-			{"slots: {wal: {state: absent}}", "[map[name:theirs]]"},
+			{"slots: {wal: {}}", always + " map[name:wal pgrun_keep_lost:true]]"},
+			{"", always + " map[name:wal pgrun_keep_lost:true]]"},
+			{"slots: {wal: {state: absent}}", always + "]"},
 		} {
 			apply(t, withSlots(x.section), "db1", m, false)
 			if got := fmt.Sprint(m.settings["ignore_slots"]); got != x.want {

@@ -135,7 +135,7 @@ func (u logicalUpgrade) finish(t *testing.T) {
 	for _, h := range u.all.Databases() {
 		member := server{h, "postgres"}
 		member.awaitAnswer(t, selectLogicalSlots, "")
-		member.awaitAnswer(t, `SELECT pg_read_file('patroni.dynamic.json') ~ '"(ignore_)?slots"'`, "f")
+		member.awaitAnswer(t, `SELECT pg_read_file('patroni.dynamic.json') ~ '"slots"|pgrun_import'`, "f")
 		member.wantNoLeftovers(t)
 	}
 }

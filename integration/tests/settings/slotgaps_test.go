@@ -21,7 +21,7 @@ type publisher struct {
 	subscriber func(query string) string
 }
 
-// TestSlotGapsNewest has a Patroni that would replace a lost slot.
+// TestSlotGapsNewest has a Patroni that would replace a lost slot, and that cannot hold a subscriber back.
 func TestSlotGapsNewest(t *testing.T) {
 	t.Parallel()
 	c := startSmallCluster(t, lab.Config{Name: "slot-gaps", Release: "forky"},
@@ -81,6 +81,10 @@ func (p publisher) failOver(t *testing.T) {
 	p.AwaitMembers(t, 2*time.Minute)
 	p.subscriber("ALTER SUBSCRIPTION cdc ENABLE")
 	p.wantReplication(t)
+	p.run(t, "status").Want(t, harness.ExitRefused).WantMentions(t, "After the failover to "+replica.Name)
+	p.Site(t, "-e", "{patroni: {lose_slots: [cdc]}}").Want(t, 0)
+	p.run(t, "switchover.yml").Want(t, 0)
+	p.run(t, "status").Want(t, 0)
 }
 
 func (p publisher) loseSlot(t *testing.T) {

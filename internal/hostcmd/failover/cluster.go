@@ -43,6 +43,7 @@ type memberKey struct {
 	ConnURL     string `json:"conn_url"`
 	APIURL      string `json:"api_url"`
 	Role, State string
+	Version     string
 	Timeline    int
 	lease       api.Lease
 }
@@ -60,6 +61,7 @@ func isPrimaryRole(role string) bool { return role == "primary" || role == "mast
 
 // settings is a part of Patroni's dynamic configuration.
 type settings struct {
+	slotSettings
 	Pause   dcsvalue.Scalar
 	TTL     dcsvalue.Scalar
 	Mode    dcsvalue.Scalar            `json:"synchronous_mode"`
@@ -98,7 +100,7 @@ func formatSync(sync rules.Sync) []byte {
 }
 
 // marshal is for this package's records, which JSON can always represent.
-func marshal[T syncValue | rules.Term | release | report](record T) []byte {
+func marshal[T syncValue | rules.Term | release | report | holdPatch](record T) []byte {
 	text, _ := json.Marshal(record)
 	return text
 }

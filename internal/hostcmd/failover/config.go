@@ -99,14 +99,22 @@ func splitAddress(address string) (host string, port int, err error) {
 	return host, port, err
 }
 
-// queryLocal returns the first row of a query on this host's server.
-func (m *member) queryLocal(ctx context.Context, sql string) ([]string, error) {
+func (m *member) newLocalLogin() (*pgclient.Login, error) {
 	login, err := newLogin(m.PostgreSQL.Address, credentials{Username: m.PostgreSQL.Authentication.Superuser.Username})
 	if err != nil {
 		return nil, err
 	}
 	login.Host, _, _ = strings.Cut(m.PostgreSQL.Parameters.SocketDir, ",")
 	login.SSLMode = "disable"
+	return login, nil
+}
+
+// queryLocal returns the first row of a query on this host's server.
+func (m *member) queryLocal(ctx context.Context, sql string) ([]string, error) {
+	login, err := m.newLocalLogin()
+	if err != nil {
+		return nil, err
+	}
 	return queryRow(ctx, login, sql)
 }
 

@@ -94,10 +94,18 @@ func (m *member) ownURL(path string) string {
 
 // wakePatroni makes this host's Patroni run its HA loop now, by a patch that changes nothing.
 func (m *member) wakePatroni(ctx context.Context) {
-	_, _ = m.web.send(ctx, modules.Request{ // otherwise the loop runs after loop_wait
-		Method: http.MethodPatch, URL: m.ownURL("/config"), Body: []byte(`{"pgrun_absent":null}`),
+	_ = m.patchConfig(ctx, []byte(`{"pgrun_absent":null}`)) // otherwise the loop runs after loop_wait
+}
+
+func (m *member) patchConfig(ctx context.Context, patch []byte) error {
+	response, err := m.web.send(ctx, modules.Request{
+		Method: http.MethodPatch, URL: m.ownURL("/config"), Body: patch,
 		User: m.RestAPI.Authentication.Username, Password: m.RestAPI.Authentication.Password,
 	})
+	if err == nil && response.Status != http.StatusOK {
+		return fmt.Errorf("PATCH /config: status %d", response.Status)
+	}
+	return err
 }
 
 // listFollowers returns the members that stream from the node.

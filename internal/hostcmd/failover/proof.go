@@ -84,10 +84,11 @@ func (p *proof) attempt(ctx context.Context, c *cluster) error {
 		return errors.New("this member's WAL position is not known")
 	}
 	candidate := c.describeReplica(p.Name, own.node)
-	isForced, err := p.isForced(ctx, c)
+	request, err := p.readRequest(ctx, c)
 	if err != nil {
 		return err
 	}
+	isForced := p.isForced(c, request)
 	if err := p.undoOwnSync(ctx, c); err != nil {
 		return err
 	}
@@ -105,6 +106,13 @@ func (p *proof) attempt(ctx context.Context, c *cluster) error {
 			return err
 		}
 	}
+	if err := p.recordSlotGaps(ctx, c, request.Leader != "" && c.release().Reason == ""); err != nil {
+		return err
+	}
+	return p.recordTerm(ctx, c, candidate, verdict)
+}
+
+func (p *proof) recordTerm(ctx context.Context, c *cluster, candidate rules.Replica, verdict rules.Verdict) error {
 	term, sync := c.NextTerm(candidate, verdict.Outcome == rules.Proved)
 	// Patroni has derived this member's synchronous_standby_names from an earlier /sync, so these voters may not be
 	// the ones that confirm its commits. Except in the mode quorum, it has emptied that setting.
@@ -205,21 +213,25 @@ func (p *proof) passKey(ctx context.Context, c *cluster, to, why string) error {
 	return errors.Join(fmt.Errorf("%s is to be promoted instead", to), err)
 }
 
-// isForced reports whether an operator has chosen this member, and so accepts a loss: by failover.yml with force, by
-// Patroni's manual failover, or by promoting a standby cluster. Patroni empties /failover once the member has the key.
-func (p *proof) isForced(ctx context.Context, c *cluster) (bool, error) {
-	if c.release().IsForced || c.settings.Pause.IsOn() || c.members[p.Name].Role == "standby_leader" {
-		return true, nil
-	}
+// manualRequest is the key /failover. Leader is set in a switchover.
+type manualRequest struct{ Leader, Member string }
+
+// readRequest returns the request that gave this member the leader key, or the zero value. Patroni empties /failover
+// once the member has the key.
+func (p *proof) readRequest(ctx context.Context, c *cluster) (request manualRequest, err error) {
 	kv := c.keys[failoverKey]
 	if kv.Revision > c.tenure() {
-		var err error
-		if kv, err = p.readEarlier(ctx, failoverKey, kv); err != nil {
-			return false, err
-		}
+		kv, err = p.readEarlier(ctx, failoverKey, kv)
 	}
-	var request struct{ Leader, Member string }
-	return json.Unmarshal(kv.Value, &request) == nil && request.Member == p.Name && request.Leader == "", nil
+	_ = json.Unmarshal(kv.Value, &request) // an empty key is no request
+	return request, err
+}
+
+// isForced reports whether an operator has chosen this member, and so accepts a loss: by failover.yml with force, by
+// Patroni's manual failover, or by promoting a standby cluster.
+func (p *proof) isForced(c *cluster, request manualRequest) bool {
+	return c.release().IsForced || c.settings.Pause.IsOn() || c.members[p.Name].Role == "standby_leader" ||
+		request == manualRequest{Member: p.Name}
 }
 
 // undoOwnSync gives c the voters of the last leader. Unless synchronous_mode is quorum, Patroni has replaced them by

@@ -42,12 +42,15 @@ type watch struct {
 	disk      diskWatch
 	stall     stallWatch
 	etcdMoved time.Time
+	forSlots  chan *cluster
 }
 
 // runWatch returns when ctx ends, or when pgrun has replaced the binary or the configuration: systemd starts it again.
 func (m *member) runWatch(ctx context.Context, limits Limits) error {
-	w := &watch{member: m, limits: limits, stopProber: func() {}}
+	w := &watch{member: m, limits: limits, stopProber: func() {}, forSlots: make(chan *cluster)}
 	defer func() { w.stopProber() }()
+	defer close(w.forSlots)
+	go m.watchSlots(ctx, w.forSlots)
 	self, err := os.Executable()
 	if err != nil {
 		return err
@@ -140,6 +143,10 @@ func (w *watch) look(ctx context.Context) error {
 		case isSuperseded:
 			return w.fence(ctx, c)
 		}
+	}
+	select {
+	case w.forSlots <- c:
+	default: // it is busy
 	}
 	if c.holder == w.Name {
 		return w.lookAsLeader(ctx, c)

@@ -27,6 +27,7 @@ type Login struct {
 	SSLMode                  string // as in libpq, except that allow is treated as prefer
 	ChannelBinding           string // as in libpq; "" is prefer
 	KeepsDateStyle           bool   // the session has the server's DateStyle, not ISO
+	IsReplication            bool   // the session also accepts the commands of logical replication
 	Options                  string // as in PGOPTIONS
 	CA                       []byte // certificates in PEM; nil if there is no such file
 	Dial                     func(ctx context.Context, network, address string) (net.Conn, error)
@@ -151,6 +152,9 @@ func (l *Login) buildConfig() (*pgconn.Config, error) {
 		delete(config.RuntimeParams, "DateStyle")
 	}
 	config.ChannelBinding = cmp.Or(l.ChannelBinding, config.ChannelBinding)
+	if l.IsReplication {
+		config.RuntimeParams["replication"] = "database"
+	}
 	if l.Options != "" {
 		config.RuntimeParams["options"] = l.Options
 	}

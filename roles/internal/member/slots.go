@@ -2,9 +2,9 @@ package member
 
 import (
 	"context"
-	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/pg/dcsvalue"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/procedure/census"
 	"github.com/pgrun/pgrun/runner"
@@ -20,13 +20,10 @@ const (
 const SlotsKey = "slots"
 
 // LongestName is the maximum length of an application_name or a slot name in PostgreSQL.
-const LongestName = 63
+const LongestName = dcsvalue.LongestName
 
 // SlotOf returns the name that Patroni gives a member's replication slot.
-func SlotOf(member string) string {
-	name := strings.ReplaceAll(strings.ReplaceAll(strings.ToLower(member), "-", "_"), ".", "_")
-	return name[:min(len(name), LongestName)]
-}
+func SlotOf(member string) string { return dcsvalue.SlotOf(member) }
 
 // SlotOwners maps slot names to member names. If several members would have the same slot name, the first member wins.
 func SlotOwners(v *runner.View) map[string]string {

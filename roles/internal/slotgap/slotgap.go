@@ -5,11 +5,11 @@ package slotgap
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/pg/dcsvalue"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	ownKey  = "pgrun"
-	gapsKey = "slot_gaps"
+	ownKey  = dcsvalue.OwnKey
+	gapsKey = dcsvalue.GapsKey
 )
 
 // Config is Patroni's dynamic configuration, or a patch of it.
@@ -30,6 +30,14 @@ func FindCause(live Config, slot string) string {
 	gaps, _ := own[gapsKey].(Config)
 	cause, _ := gaps[slot].(string)
 	return cause
+}
+
+// AreClientsHeldBack reports whether the leader's watch has recorded that the slots' clients wait for a replica.
+func AreClientsHeldBack(live Config) bool {
+	own, _ := live[ownKey].(Config)
+	held, _ := own["held_slots"].(Config)
+	standbys, _ := held["standbys"].(string)
+	return standbys != ""
 }
 
 // Forget returns the patch that removes a slot's record.
@@ -47,7 +55,6 @@ func Record(ctx context.Context, h modules.Host, v *runner.View, prefix, event s
 		return nil
 	}
 	etcd, key := api.Of(v, h.Send), []byte(prefix+"config")
-	cause := event + " at " + time.Now().UTC().Format("2006-01-02 15:04Z")
 	for range 3 {
 		kv, exists, err := etcd.Get(ctx, key)
 		if err != nil {
@@ -56,7 +63,7 @@ func Record(ctx context.Context, h modules.Host, v *runner.View, prefix, event s
 		if !exists { // a configuration with only this record would keep Patroni from writing its own
 			return nil
 		}
-		marked, err := addGaps(kv.Value, slots, cause)
+		marked, err := dcsvalue.AddSlotGaps(kv.Value, slots, event, time.Now())
 		if err != nil {
 			return err
 		}
@@ -69,35 +76,4 @@ func Record(ctx context.Context, h modules.Host, v *runner.View, prefix, event s
 		}
 	}
 	return errors.New("somebody else keeps changing Patroni's settings in etcd")
-}
-
-func addGaps(document json.RawMessage, slots []string, cause string) (json.RawMessage, error) {
-	value, err := json.Marshal(cause)
-	if err != nil {
-		return nil, err
-	}
-	for _, slot := range slots {
-		if document, err = setValue(document, value, ownKey, gapsKey, slot); err != nil {
-			return nil, err
-		}
-	}
-	return document, nil
-}
-
-func setValue(document, value json.RawMessage, path ...string) (json.RawMessage, error) {
-	if len(path) == 0 {
-		return value, nil
-	}
-	keys := map[string]json.RawMessage{}
-	if len(document) > 0 && string(document) != "null" {
-		if err := json.Unmarshal(document, &keys); err != nil {
-			return nil, err
-		}
-	}
-	below, err := setValue(keys[path[0]], value, path[1:]...)
-	if err != nil {
-		return nil, err
-	}
-	keys[path[0]] = below
-	return json.Marshal(keys)
 }

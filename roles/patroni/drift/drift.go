@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/pg/dcsvalue"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
@@ -244,7 +245,7 @@ func Settings(
 	}
 	wanted = map[string]string{"cluster_name": o.Cluster}
 	for name, value := range rest.Parameters(shared) {
-		if value != nil {
+		if value != nil && name != dcsvalue.StandbySlots { // it changes with the synchronous replicas
 			wanted[strings.ToLower(name)] = formatValue(value)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/pg/dcsvalue"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -69,7 +70,7 @@ func alwaysWritten() []string {
 		"hba_file", "ident_file", "hot_standby", "hot_standby_feedback", "synchronous_standby_names", "wal_keep_size", "wal_level",
 		"primary_conninfo", "primary_slot_name", "restore_command", "archive_cleanup_command", "promote_trigger_file",
 		"track_commit_timestamp", "wal_log_hints", "max_connections", "max_wal_senders", "max_prepared_transactions",
-		"max_locks_per_transaction", "max_replication_slots", "max_worker_processes",
+		"max_locks_per_transaction", "max_replication_slots", "max_worker_processes", dcsvalue.StandbySlots,
 	}
 }
 

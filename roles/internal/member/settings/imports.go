@@ -91,7 +91,10 @@ func (s ImportSlots) Release(live Map) Map {
 
 // HasTableSync reports whether PostgreSQL has made a slot to copy a table of these databases.
 func (s ImportSlots) HasTableSync(slot member.LiveSlot) bool {
-	return tableSyncSlot.MatchString(slot.Name) && slices.Contains(slices.Collect(maps.Values(s)), slot.Database)
+	return IsTableSync(slot.Name) && slices.Contains(slices.Collect(maps.Values(s)), slot.Database)
 }
+
+// IsTableSync reports whether a slot is one that a subscription makes while it copies a table.
+func IsTableSync(slot string) bool { return tableSyncSlot.MatchString(slot) }
 
 var tableSyncSlot = regexp.MustCompile(`^pg_\d+_sync_\d+_\d+$`)

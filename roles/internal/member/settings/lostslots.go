@@ -3,8 +3,10 @@ package settings
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
 )
 
 // keepMark marks pgrun's entries of ignore_slots for permanent slots. Patroni does not read it.
@@ -15,6 +17,12 @@ func parseKept(entry any) (slot string) {
 		slot, _ = keys["name"].(string)
 	}
 	return slot
+}
+
+// isKeepingAll reports whether an entry is the one that matches every logical slot.
+func isKeepingAll(entry any) bool {
+	keys, _ := entry.(map[string]any)
+	return keys[keepMark] != nil && keys["name"] == nil
 }
 
 // ListKeptSlots returns the slots that KeepLostSlots has told Patroni not to drop.
@@ -31,13 +39,21 @@ func ListKeptSlots(live Map) (slots []string) {
 // KeepLostSlots adds an entry of ignore_slots for each slot that s declares. Without it, Patroni 4.0.10 and 4.1.4
 // replace a slot that has lost its WAL, and its client misses rows without an error. An entry goes in the same patch
 // as its slot, since Patroni forgets a slot that it has ignored once.
+//
+// With wal_level logical, it also adds an entry for all logical slots, so that Patroni drops no undeclared one. The
+// members' watches then drop those that are obsolete.
 func (s Map) KeepLostSlots(live Map) Map {
-	declared, _ := applyPatch(live, s)[member.SlotsKey].(map[string]any)
+	after := applyPatch(live, s)
+	declared, _ := after[member.SlotsKey].(map[string]any)
 	before, _ := live[ignoreKey].([]any)
 	entries := slices.DeleteFunc(slices.Clone(before), func(entry any) bool {
 		return parseKept(entry) != "" && declared[parseKept(entry)] == nil
 	})
 	isChanged := len(entries) < len(before)
+	level, _ := rest.Parameters(after)["wal_level"].(string)
+	if strings.EqualFold(level, member.Logical) && !slices.ContainsFunc(entries, isKeepingAll) {
+		entries, isChanged = append(entries, map[string]any{"type": member.Logical, keepMark: true}), true
+	}
 	wanted, _ := s[member.SlotsKey].(Map)
 	for _, slot := range member.SortedNames(wanted) {
 		if wanted[slot] != nil && !slices.Contains(ListKeptSlots(live), slot) {
@@ -57,5 +73,10 @@ func (s Map) KeepLostSlots(live Map) Map {
 // withoutOwnEntries returns the live settings without what imports and KeepLostSlots have added.
 func withoutOwnEntries(live Map) Map {
 	live = applyPatch(live, FindImportSlots(live).Release(live))
-	return applyPatch(live, withoutKey(Map{member.SlotsKey: nil}.KeepLostSlots(live), member.SlotsKey))
+	entries, _ := live[ignoreKey].([]any)
+	isOwn := func(entry any) bool { return parseKept(entry) != "" || isKeepingAll(entry) }
+	if len(slices.DeleteFunc(slices.Clone(entries), isOwn)) == 0 {
+		return withoutKey(live, ignoreKey)
+	}
+	return live
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/pg/dcsvalue"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -185,7 +186,7 @@ func withoutKey[M ~map[string]any](m M, key string) M {
 }
 
 // unmanagedKeys returns the sorted paths of the keys in etcd that the inventory does not describe. It skips the key
-// "pause", which is not a setting.
+// "pause", which is not a setting, and the parameter that the leader's watch manages.
 func (s Map) unmanagedKeys(live map[string]any) [][]string {
 	var paths [][]string
 	for _, key := range member.SortedNames(live) {
@@ -193,7 +194,7 @@ func (s Map) unmanagedKeys(live map[string]any) [][]string {
 		below, isMap := live[key].(map[string]any)
 		sub, isSettings := wanted.(Map)
 		switch {
-		case key == RecordKey || key == "pause" || live[key] == nil:
+		case key == RecordKey || key == "pause" || key == dcsvalue.StandbySlots || live[key] == nil:
 		case !described:
 			paths = append(paths, []string{key})
 		case isMap && isSettings:

@@ -17,8 +17,8 @@ import (
 )
 
 // readClientSlots returns this host's replication slots that are used by clients rather than members. The first result
-// holds the permanent slots, which the dynamic configuration declares. The second holds the other slots; Patroni drops
-// each of those as soon as its client disconnects.
+// holds the permanent slots, which the dynamic configuration declares. The second holds the other slots, which a
+// change of the leader loses.
 func readClientSlots(ctx context.Context, o *runner.Observer) (permanent, others []member.LiveSlot, err error) {
 	live, err := member.ReadSlots(ctx, o, o)
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member/settings"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/procedure/census"
+	"github.com/pgrun/pgrun/roles/internal/slotgap"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -162,9 +163,14 @@ func (j *job) createSlots(ctx context.Context) error {
 		return err
 	}
 	for _, slot := range j.region.LogicalSlots {
-		if len(missingSlots(live, []string{slot.Name})) > 0 {
-			j.Warn("the slot %s does not exist on %s yet, so its client misses what is written until the slot is created: "+
-				"site.yml creates it or reports why it cannot", slot.Name, j.Host.Name)
+		if len(missingSlots(live, []string{slot.Name})) == 0 {
+			continue
+		}
+		j.Warn("the slot %s does not exist on %s yet, so its client misses what is written until the slot is created: "+
+			"site.yml creates it or reports why it cannot", slot.Name, j.Host.Name)
+		gap := slotgap.Note(slot.Name, "the promotion of "+j.Cluster)
+		if err := j.Ensure(ctx, j.kit().PatchStep("the record of the gap in the slot "+slot.Name, gap)); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -13,7 +13,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// AwaitDrop waits until Patroni has dropped a slot that is no longer declared, so that the next run creates a new one.
+// AwaitDrop waits until Patroni or the watch has dropped a slot that is no longer declared, so that the next run creates a new one.
 // It then forgets the slot's gap. A slot that is in use stays, with its gap.
 //
 // Bounded: Patroni drops the slot in its next HA loop.
@@ -43,6 +43,27 @@ func AwaitDrop(ctx context.Context, t *runner.Target, kit patronikit.Kit, name s
 		return nil
 	}
 	return t.Ensure(ctx, ForgetGap(t, kit, name))
+}
+
+// DropUndeclared returns the step, if any, that drops an unused logical slot which is not permanent.
+func DropUndeclared(t *runner.Target, slot member.LiveSlot) []modules.Module {
+	if slot.Type != member.Logical || slot.IsActive {
+		return nil
+	}
+	drop := func(ctx context.Context, h modules.Host) error {
+		const sql = "SELECT pg_catalog.pg_drop_replication_slot(:'slot');\n"
+		script := member.Server(t.View).Script(ctx, h, "postgres", sql, map[string]string{"slot": slot.Name})
+		_, err := h.Exec(ctx, script.Command())
+		return err
+	}
+	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+		shared, err := rest.Of(t.Host).Config(ctx, r)
+		if declared, _ := shared[member.SlotsKey].(map[string]any); err != nil || declared[slot.Name] != nil {
+			return nil, err
+		}
+		return &modules.Change{Summary: "dropped", Label: modules.VerbDrop.Of("the slot " + slot.Name), Apply: drop}, nil
+	}
+	return []modules.Module{modules.Func{Name: "slot " + slot.Name, Find: find}}
 }
 
 // ForgetGap returns the step that ends the fault slot-gap for a slot.

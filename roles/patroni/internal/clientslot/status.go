@@ -32,9 +32,27 @@ func FindBroken(names []string, live member.LiveSlots, shared settings.Map) (fau
 			cure = cure.Say("; or, if you have verified that the client has the same data, ").
 				Run("site.yml", "-e", "{patroni: {lose_slots: ["+slot.Name+"]}}")
 			faults = append(faults, f.Cure("the client of the slot "+slot.Name+" may have missed changes", cure).
-				Explain("After %s, the slot does not continue where its client left off. The client gets no error.",
+				Explain("After %s, the slot may not continue where its client left off. The client gets no error.",
 					journald.Clean(cause)))
 		}
+	}
+	return faults
+}
+
+// FindUndeclared returns a fault for each logical slot of the leader that is neither permanent nor expendable.
+func FindUndeclared(live member.LiveSlots, shared settings.Map, expendable []string) (faults []runner.Finding) {
+	declared, _ := shared[member.SlotsKey].(map[string]any)
+	for _, slot := range live.Slots {
+		if slot.Type != member.Logical || declared[slot.Name] != nil || slices.Contains(expendable, slot.Name) ||
+			settings.IsTableSync(slot.Name) || settings.FindImportSlots(shared)[slot.Name] != "" {
+			continue
+		}
+		cure := advice.Say("to keep it, add \""+slot.Name+": "+slot.Declaration()+"\" to patroni.slots, and ").
+			Run("site.yml").Say("; or, to drop it, stop its client, and ").
+			Run("site.yml", "-e", "{patroni: {slots: {"+slot.Name+": {state: absent}}}}")
+		faults = append(faults, runner.Finding{Code: fault.SlotNotPermanent, Object: slot.Name}.
+			Cure("the logical slot "+slot.Name+" is not permanent", cure).
+			Explain("A failover would lose it, and its client would miss changes."))
 	}
 	return faults
 }
