@@ -8,8 +8,9 @@
 #
 # The source's repository is only read. The default target is all that the source
 # has archived, which can be minutes behind. Subscriptions and pg_cron's jobs are
-# off in the clone, and only the inventory's passwords work. A refresh needs
-# consent, also in a script. To resume an interrupted run, repeat the command.
+# off in the clone, foreign servers are cut off, and only the inventory's
+# passwords work. A refresh needs consent, also in a script. To resume a run,
+# repeat the command.
 #
 # Interrupts: the clone's clients; nothing in the source
 # Deletes: in a refresh, all of the clone's current data

@@ -44,6 +44,9 @@ type Role struct {
 	// The tablespaces. The leader creates a tablespace once all database hosts have created its directory. Other
 	// tablespaces are left alone, and none is dropped.
 	Tablespaces []Tablespace `yaml:"tablespaces"`
+	// In a clone, the foreign servers that keep the source's user mappings and passwords, so that the clone can read and
+	// write them. All others are cut off. See docs/clones.md.
+	KeepForeignServers []string `yaml:"keep_foreign_servers"`
 	// The server's TCP port on each host. The default is PostgreSQL's own.
 	Port int `yaml:"port"`
 	// Further packages to install and hold: extensions such as

@@ -130,20 +130,45 @@ func (s tied) checkCopy(t *testing.T) {
 }
 
 func (s tied) checkClone(t *testing.T) {
-	r := s.runClone(t, "-l", "staging").Want(t, 0).WantOutput(t, "warehouse")
+	const secret = "production-secret"
+	queryQuietly(t, s.source, `CREATE FOREIGN DATA WRAPPER other;
+CREATE SERVER "crm's" FOREIGN DATA WRAPPER other OPTIONS (password '`+secret+`');
+CREATE SERVER billing FOREIGN DATA WRAPPER postgres_fdw;
+CREATE USER MAPPING FOR PUBLIC SERVER billing OPTIONS (password '`+secret+`');
+CREATE USER MAPPING FOR postgres SERVER billing OPTIONS (password '`+secret+`');
+CREATE SUBSCRIPTION unused CONNECTION 'password=`+secret+`' PUBLICATION p WITH (connect = false, slot_name = NONE);
+ANALYZE pg_user_mapping, pg_foreign_server, pg_subscription`)
+	defer queryQuietly(t, s.source, "DROP SUBSCRIPTION unused")
+	harness.Exec(t, s.source, "runuser", "-u", "postgres", "--", "pgbackrest", "check", "--stanza=orders")
+
+	s.runClone(t, "-l", "staging").Want(t, 0).WantMentions(t, "warehouse in app", "crm's in app")
 	s.wantOnlyProductionWrote(t)
 	clone := s.Host("db2")
-	const read = "SELECT count(*) > 0 FROM live.visits"
-	if got := queryQuietly(t, clone, read); got != "t" {
-		t.Errorf("the clone reads %q from the foreign server", got)
+	const unreachable = "DO $$BEGIN PERFORM FROM live.visits; RAISE 'reached'; EXCEPTION WHEN undefined_object THEN END$$"
+	queryQuietly(t, clone, unreachable)
+	if files := harness.Exec(t, clone, "sh", "-c", "grep -rl "+secret+" /var/lib/postgresql; true"); files != "" {
+		t.Errorf("the source's password is in %s", files)
 	}
-	cutoff := regexp.MustCompile("`(DROP [^`]+)`").FindStringSubmatch(r.Stdout + r.Stderr)
-	if cutoff == nil {
-		t.Fatalf("no statement cuts the foreign server off:\n%s%s", r.Stdout, r.Stderr)
+
+	s.runClone(t, "-l", "staging", "-e", "consent=staging", "-e", "{postgres: {keep_foreign_servers: [warehouse]}}").
+		Want(t, 0)
+	if got := queryQuietly(t, clone, "SELECT count(*) > 0 FROM live.visits"); got != "t" {
+		t.Errorf("the clone reads %q from the kept server", got)
 	}
-	queryQuietly(t, clone, cutoff[1])
-	queryQuietly(t, clone, "DO $$BEGIN PERFORM FROM live.visits; RAISE 'reached'; "+
-		"EXCEPTION WHEN undefined_object THEN END$$")
+
+	// A clone of 0.7.0 lacks the mark.
+	queryQuietly(t, clone, "ALTER ROLE pgrun_clone RESET ALL; ALTER SUBSCRIPTION unused CONNECTION 'password=x'")
+	site := func() harness.Result { return harness.Run(t, "site.yml", "-i", s.Inventory(), "-l", "staging") }
+	r := site().Want(t, harness.ExitRefused).WantMentions(t, "keep_foreign_servers")
+	cutoff := regexp.MustCompile(`DROP USER MAPPING FOR[^;]+;`).FindString(r.Output())
+	queryQuietly(t, clone, cutoff)
+	site().Want(t, 0)
+	queryQuietly(t, clone, unreachable)
+	if got := queryQuietly(t, clone, "SELECT DISTINCT subconninfo FROM pg_subscription"); got != "host=/nonexistent" {
+		t.Errorf("the subscriptions connect to %q", got)
+	}
+	s.Site(t, "-l", "staging").WantUnchanged(t, 1)
+	s.outside.Run(t, "DELETE FROM live.visits WHERE source LIKE '%/staging';") // by the kept server
 }
 
 func (s tied) checkRestore(t *testing.T, moment string) {

@@ -30,7 +30,8 @@ import (
 // cloneCopy makes the copy on the leader, while the cluster stays up. Its server is inert.
 type cloneCopy struct {
 	*cloneJob
-	result clone.State
+	result      clone.State
+	keptServers []string // foreign servers that stay reachable
 }
 
 // prepareClone makes the copy. Its units read through the run's tunnel, so they are stopped and never joined.
@@ -46,11 +47,14 @@ func (c *cloneJob) prepareClone(ctx context.Context) error {
 		return err
 	}
 	c.isFirstClone = mark == ""
-	p := &cloneCopy{c, clone.State{Host: c.Host.Name, From: c.source, Target: c.target.text, Began: time.Now()}}
+	p := &cloneCopy{
+		cloneJob: c, keptServers: listKept(c.View),
+		result: clone.State{Host: c.Host.Name, From: c.source, Target: c.target.text, Began: time.Now()},
+	}
 	err := runInOrder(ctx, c.chooseSourceBackup, p.recoverCopy, p.generateLocales, func(ctx context.Context) error {
 		return c.Ensure(ctx,
 			procedure.Step("subscriptions, jobs and passwords are turned off",
-				modules.Verb("disable").Of("subscriptions, jobs and passwords in the copy"), p.detachFromSource),
+				modules.Verb("disable").Of("subscriptions, jobs, foreign servers and passwords in the copy"), p.detachFromSource),
 			procedure.Step("new system identifier", modules.Verb("assign").Of("a new system identifier to the copy"),
 				p.renewIdentifier),
 			procedure.Step("census of the copy", modules.Verb("inspect").Of("the databases of the copy"), p.completeCopy))
@@ -308,7 +312,7 @@ func (p *cloneCopy) stopCopy(ctx context.Context, h modules.Host) error {
 func (p *cloneCopy) completeCopy(ctx context.Context, h modules.Host) error {
 	p.overrides = smallSettings()
 	finalize := func(ctx context.Context, h modules.Host) error { return p.finalizeData(ctx, h, p.restoredDir()) }
-	if err := applyInOrder(ctx, h, p.startCopy, p.verifyDetached, p.noteForeignServers, finalize, p.stopCopy); err != nil {
+	if err := applyInOrder(ctx, h, p.startCopy, p.verifyDetached, finalize, p.stopCopy); err != nil {
 		return err
 	}
 	links, err := postgres.TablespaceLinks(ctx, h, p.restoredDir())

@@ -103,28 +103,21 @@ func TestCloneDeletesOnlyTheReplacedData(t *testing.T) {
 	}
 }
 
-func TestCloneNamesForeignServers(t *testing.T) {
+func TestCloneCutsOffTheForeignServersOfAClosedDatabase(t *testing.T) {
 	d := twoClusters(t)
+	var scripts []string
 	d.Answer(func(command modules.Command) (string, error) {
-		switch argv := strings.Join(command.Argv, " "); {
-		case strings.Contains(string(command.Stdin), readDatabases):
-			return `[{"name": "app", "open": true}, {"name": "plain", "open": true}, {"name": "closed"},
-				{"name": "broken", "open": true}]`, nil
-		case strings.Contains(argv, "dbname='app'"):
-			return `[{"name": "crm", "cutoff": "DROP A;"}, {"name": "stock", "cutoff": "DROP B;"}]`, nil
-		case strings.Contains(argv, "dbname='plain'"):
-			return "[]", nil
-		}
-		return "", fake.Exit(2, "cannot connect")
+		scripts = append(scripts, string(command.Stdin))
+		return `[{"name": "crm"}]`, nil
 	}, "/psql")
 	p := &cloneCopy{cloneJob: cloneOn(d, nil)}
-	if err := p.noteForeignServers(t.Context(), d); err != nil {
-		t.Fatal(err)
+	labels, err := p.cutOffForeignServers(t.Context(), d, listedDatabase{Name: "closed"})
+	if err != nil || len(labels) != 1 || labels[0] != "crm in closed" {
+		t.Fatalf("%q, %v", labels, err)
 	}
-	got := p.result.Warnings
-	if len(got) != 2 || !strings.Contains(got[0], "of orders: crm, stock.") ||
-		!strings.Contains(got[0], "`DROP A; DROP B;`") || !strings.Contains(got[1], "database broken") {
-		t.Errorf("warnings: %q", got)
+	if len(scripts) != 3 || !strings.Contains(scripts[1], runCutoffs) ||
+		!strings.Contains(scripts[2], "ALLOW_CONNECTIONS false") {
+		t.Errorf("the scripts were %q", scripts)
 	}
 }
 
