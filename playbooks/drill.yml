@@ -4,7 +4,8 @@
 # host also goes silent, as after a power failure. pgrun drill does the same.
 #
 # Interrupts: what a crash would: for the leader, all writes until a replica has taken over
-# Deletes: if the leader is killed, the rows of unlogged tables, and the last commits unless they are synchronous
+# Deletes: if the leader is killed, the rows of the tables in patroni.lose_unlogged, and the last commits
+#   unless they are synchronous
 # Example: pgrun drill.yml -e kill=leader --check
 # Example: pgrun drill.yml -e kill=host
 # Manual: docs/maintenance.md#test-a-failover

@@ -5,7 +5,7 @@
 #
 # Interrupts: the sessions of each host, and writes for the seconds of a switchover; with outage, all clients
 #   until the host is back
-# Deletes: the rows of unlogged tables, in a switchover
+# Deletes: the rows of the tables in patroni.lose_unlogged, in a switchover
 # Example: pgrun reboot.yml
 # Example: pgrun reboot.yml -l db2
 # Manual: docs/system-upgrade.md#a-reboot

@@ -5,7 +5,7 @@
 # interrupted run, repeat the command.
 #
 # Interrupts: all sessions, and writes until the promotion
-# Deletes: the rows of unlogged tables, and the position of logical slots; no other commit
+# Deletes: only what patroni.lose_unlogged and patroni.lose_slots name
 # Example: pgrun region-switchover.yml -e to=milan
 # Manual: docs/regions.md#switchover
 # Purpose: Recover, and change region

@@ -1,6 +1,7 @@
 # Deletes a replica's data, and copies it again.
 # This reinitializes a replica that is damaged or cannot follow, also if its
 # Patroni is down. It is refused for the leader, and without a running leader.
+# A former primary may have commits of its own, and needs consent in a script.
 # To replace the machine too, see remove-node.yml.
 #
 # Interrupts: that replica's sessions

@@ -8,7 +8,7 @@
 #
 # Interrupts: the host's sessions; if it is the leader, a switchover comes first
 # Deletes: its membership of etcd and Patroni, and its keys for etcd; its data stays. A switchover empties
-#   unlogged tables
+#   the tables in patroni.lose_unlogged
 # Example: pgrun remove-node.yml -e host=db3
 # Manual: docs/hosts.md#remove-a-host
 # Purpose: Build and change

@@ -3,7 +3,7 @@
 # interrupted run with force, give since in its place.
 #
 # Interrupts: the sessions of each restarted host, and writes for the seconds of a switchover
-# Deletes: the rows of unlogged tables, in a switchover
+# Deletes: the rows of the tables in patroni.lose_unlogged, in a switchover
 # Example: pgrun restart.yml --check
 # Example: pgrun restart.yml -t postgres -e force=true
 # Manual: docs/maintenance.md#restarts

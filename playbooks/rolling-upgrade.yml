@@ -4,7 +4,7 @@
 # passed on every host. A second run does nothing.
 #
 # Interrupts: the sessions of each upgraded host, and writes for the seconds of a switchover
-# Deletes: the rows of unlogged tables, in a switchover
+# Deletes: the rows of the tables in patroni.lose_unlogged, in a switchover
 # Example: pgrun rolling-upgrade.yml --check
 # Example: pgrun rolling-upgrade.yml
 # Manual: docs/maintenance.md#upgrade

@@ -3,12 +3,12 @@
 # repairs what is stopped. To add a replica, put its host into the group postgres
 # and run this. A second run changes nothing. --no-restart postpones restarts.
 # It first lists the changed keys, and refuses an outdated inventory unless given
-# -e revert_revision=N. A terminal asks before backups are lost, unless given
-# -e consent=CLUSTER.
+# -e revert_revision=N. Before backups are lost, a terminal asks, and a script
+# needs -e consent=CLUSTER.
 #
 # Interrupts: only for restarts that are due: one host at a time, the leader after a switchover
 # Deletes: what the inventory marks with state: absent; a database also needs drop_data. A switchover empties
-#   unlogged tables
+#   the tables in patroni.lose_unlogged
 # Example: pgrun site.yml --check --diff
 # Example: pgrun site.yml
 # Manual: docs/playbooks.md#build-the-cluster

@@ -5,7 +5,7 @@
 # interrupted run left waiting.
 #
 # Interrupts: the leader's sessions, and writes for a few seconds
-# Deletes: the rows of unlogged tables
+# Deletes: the rows of the tables in patroni.lose_unlogged
 # Example: pgrun switchover.yml -e to=db2
 # Manual: docs/maintenance.md#switch-over
 # Purpose: Maintain

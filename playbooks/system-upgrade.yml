@@ -5,7 +5,7 @@
 #
 # Interrupts: the sessions of each rebooted host, and writes for the seconds of a switchover; with outage, all
 #   clients until the host is back
-# Deletes: the rows of unlogged tables, in a switchover
+# Deletes: the rows of the tables in patroni.lose_unlogged, in a switchover
 # Example: pgrun system-upgrade.yml -t download
 # Example: pgrun system-upgrade.yml
 # Manual: docs/system-upgrade.md

@@ -33,22 +33,24 @@ var fixedKeys = map[string]string{
 // freeKeys delete nothing, cut no client off, leave commits as safe, and restart nothing that clients need.
 var freeKeys = map[string]string{
 	"apt_repo": "source from uris suites components key fingerprint path packages",
-	"cluster":  "open_to_all restarts expected site preferred_site standby_ca_certificate standby_reindex audit_waivers",
-	"haproxy":  "statistics_port statistics_user statistics_password metrics_networks max_lag connect_timeout version",
-	"imds":     "root_only user_role endpoint", "keepalived": "priority",
+	"cluster": "open_to_all restarts expected site preferred_site standby_ca_certificate standby_reindex audit_waivers " +
+		"require_backups",
+	"haproxy": "statistics_port statistics_user statistics_password metrics_networks max_lag connect_timeout version",
+	"imds":    "root_only user_role endpoint", "keepalived": "priority",
 	"logging":   "forward ca_certificate queue_max_mb",
 	"os":        "hosts_file hostname sysctl transparent_huge_pages open_files restart_guard time_servers reboot_timeout",
 	"pacemaker": "secret fencing.options fencing.secrets i_accept_split_brain",
 	"patroni": `superuser_password replication_password rewind_password restapi_password rto ttl loop_wait retry_timeout
 		copy_max_rate_mb watchdog_device longest_transaction slots.<name>.type slots.<name>.database slots.<name>.plugin
-		lose_slots tags.clonefrom tags.replicatefrom tags.failover_priority tags.custom unmanaged early_failover`,
+		lose_slots lose_unlogged tags.clonefrom tags.replicatefrom tags.failover_priority tags.custom unmanaged early_failover`,
 	"pgbackrest": `s3.region s3.key_type s3.key s3.key_secret s3.partner_cipher_pass s3.style s3.ca_certificate port
 		processes`,
-	"pgbouncer": "databases[].name password application_name_add_host",
+	"pgbouncer": "databases[].name roles[].name password application_name_add_host",
 	"pgmonitor": `password node_port postgres_port pgbouncer_port prometheus_port alertmanager_port alertmanager_peer_port
 		scrape_interval evaluation_interval backup_max_age receivers grafana`,
-	"pki":       "ca_key sign_command next_certificate next_key next_sign_command lifetime_days",
-	"postgres":  `tablespaces[].name tablespaces[].owner packages roles[].name databases[].name databases[].schemas`,
+	"pki": "ca_key sign_command next_certificate next_key next_sign_command lifetime_days",
+	"postgres": `tablespaces[].name tablespaces[].owner packages roles[].name databases[].name databases[].schemas
+		keep_foreign_servers`,
 	"preflight": "min_memory_mb min_disk_mb upgrade_free_percent untested_releases",
 }
 

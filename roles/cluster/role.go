@@ -42,6 +42,9 @@ type Role struct {
 	// services, but only lists the pending restarts; `pgrun restart.yml` performs them. --no-restart does the same for one
 	// run. The default is `allow`, since a setting that is written but not in effect is a surprise at the next failover.
 	Restarts string `yaml:"restarts"`
+	// Whether site.yml refuses a cluster that has no repository for backups. With false, deleted or damaged data may be
+	// lost for good. A cluster that has a repository is backed up either way.
+	RequireBackups bool `yaml:"require_backups"`
 	// Lets one machine keep the backups of several clusters. Set it on one host of the group backup, which becomes the
 	// guest. The value names the owner: another cluster's backup host that has the same address. The owner manages the
 	// packages, the firewall and all other settings of the machine. The guest has its own user, certificates and services.
@@ -93,7 +96,9 @@ type Published struct {
 }
 
 // New returns the role with its default settings.
-func New() runner.Role { return &Role{Name: "main", PostgresVersion: 17, Restarts: "allow"} }
+func New() runner.Role {
+	return &Role{Name: "main", PostgresVersion: 17, Restarts: "allow", RequireBackups: true}
+}
 
 // BaseRole makes built-in playbooks run the role even if the inventory does not configure it.
 func (*Role) BaseRole() {}

@@ -161,6 +161,8 @@ func (m *machine) psql(c modules.Command) (string, error) {
 	switch {
 	case strings.Contains(script, "pg_file_settings"):
 		return m.server.liveSettings()
+	case strings.Contains(script, "'pgrun_clone'"):
+		return "false", nil
 	case strings.Contains(script, "slot_type AS type"):
 		return cmp.Or(m.slots, "{}"), nil
 	case strings.Contains(script, "SELECT pg_catalog.pg_tablespace_location"):

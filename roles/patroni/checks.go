@@ -16,6 +16,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/procedure/maintenance"
 	"github.com/pgrun/pgrun/roles/internal/procedure/region"
 	"github.com/pgrun/pgrun/roles/internal/procedure/removenode/removevars"
+	"github.com/pgrun/pgrun/roles/internal/procedure/restore"
 	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/founding"
@@ -79,7 +80,12 @@ func (r *Role) runChecks(ctx context.Context, t *runner.Target) error {
 			hardening.RefuseUnloading,
 			r.refuseImpossible,
 		),
-	), refusePoolerPassword, r.refuseOtherMembers)(ctx, t)
+	), refusePoolerPassword, r.refuseOtherMembers, refuseUnmadeChoices)(ctx, t)
+}
+
+// refuseUnmadeChoices lists all that the inventory has to decide, so that one edit is enough.
+func refuseUnmadeChoices(ctx context.Context, t *runner.Target) error {
+	return errors.Join(refuseWithoutBackups(ctx, t), restore.RefuseAttachedClone(ctx, t))
 }
 
 // checkBeforeApply returns an error if Apply must not configure the host as a member.

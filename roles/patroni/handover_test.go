@@ -108,17 +108,22 @@ func TestDrillNeedsEveryCandidate(t *testing.T) {
 	}
 }
 
-func TestSwitchoverNamesUnloggedTables(t *testing.T) {
-	m, in := newMachine(t, "db1"), threeMembers(nil)
-	apply(t, in, "db1", m, false)
-	m.catalogs.Databases = []census.Database{{Name: "app", AllowsConnections: true, Content: census.Content{
-		Unlogged: []census.Unlogged{{Name: "public.carts", HasData: true}, {Name: "public.unused"}},
-	}}}
-	target, steps := in.Target(t, "db1", "patroni", m, true)
-	err := in.Action(t, "db1", "patroni", "switchover").Do(t.Context(), target)
-	got := strings.Join(steps.Warnings(), "\n")
-	if err != nil || !strings.Contains(got, "public.carts") || strings.Contains(got, "unused") {
-		t.Errorf("%v, warnings %q", err, got)
+func TestSwitchoverEmptiesOnlyExpendableTables(t *testing.T) {
+	for expendable, isRefused := range map[string]bool{
+		"[]": true, "[app.public.cart, shop.*]": true, "[app.public.carts]": false, `["app.public.*"]`: false, "[all]": false,
+	} {
+		m, in := newMachine(t, "db1"), threeMembers(map[string]string{"patroni": "lose_unlogged: " + expendable})
+		apply(t, in, "db1", m, false)
+		m.catalogs.Databases = []census.Database{{Name: "app", AllowsConnections: true, Content: census.Content{
+			Unlogged: []census.Unlogged{{Name: "public.carts", HasData: true}, {Name: "public.unused"}},
+		}}}
+		target, steps := in.Target(t, "db1", "patroni", m, true)
+		err := in.Action(t, "db1", "patroni", "switchover").Do(t.Context(), target)
+		text := fmt.Sprint(err, steps.Warnings())
+		if runner.IsRefused(err) != isRefused || strings.Contains(text, "carts") != isRefused ||
+			strings.Contains(text, "unused") {
+			t.Errorf("%s: %s", expendable, text)
+		}
 	}
 }
 

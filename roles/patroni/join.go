@@ -209,6 +209,8 @@ func (r *Role) runReinit(ctx context.Context, t *runner.Target) error {
 	}
 	if before.Copies() {
 		t.Skip(ctx, copyStep, "it is already being copied: another request would start over")
+	} else if err := reinit.RequireConsent(ctx, t); err != nil {
+		return err
 	} else if err := t.Ensure(ctx, r.requestCopy(t)); err != nil || t.Check {
 		return err
 	}
@@ -257,6 +259,9 @@ func (r *Role) reinitWithoutPatroni(ctx context.Context, t *runner.Target) error
 	replica.Locations = slices.Concat(replica.Locations, locations)
 	plan, err := replica.Prepare(ctx, t)
 	if err != nil {
+		return err
+	}
+	if err := reinit.RequireConsent(ctx, t); err != nil {
 		return err
 	}
 	t.Plan(0, "%s", plan) // a member without Patroni and PostgreSQL confirms no commits

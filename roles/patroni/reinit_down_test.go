@@ -161,6 +161,13 @@ func TestReinitWithoutPatroni(t *testing.T) {
 			len(d.findFiles(listOwnFiles())) != 4 || d.wasStarted() {
 			t.Errorf("%s: the check: %v, %s\n%s", name, err, plan, d.Log())
 		}
+		if strings.Contains(fmt.Sprint(steps.Planned()), "are lost") {
+			if _, err := d.runReinit(false); !strings.Contains(fmt.Sprint(err), "needs your consent") ||
+				len(d.findFiles(listOwnFiles())) != 4 {
+				t.Errorf("%s: without consent: %v", name, err)
+			}
+			d.inventory.Given = map[string]string{"host": "db2", "consent": "orders"}
+		}
 		d.requireReinit(name)
 	}
 }

@@ -147,14 +147,18 @@ type Role struct {
 	// run: -e '{patroni: {longest_transaction: 3600}}'.
 	LongestTransaction int `yaml:"longest_transaction"`
 	// Permanent replication slots, by name. Patroni keeps them on every member that can become the leader, so they survive
-	// a failover; it drops any other slot when its client disconnects. Patroni restarts the replicas once to copy a new
+	// a failover, which loses any other slot. Patroni restarts the replicas once to copy a new
 	// logical slot. Removing a slot from this list does not drop it; to drop it, set "state: absent".
 	Slots map[string]Slot `yaml:"slots"`
 	// Non-permanent logical slots that planned maintenance is allowed to lose. pgrun refuses to switch over, restart or
 	// upgrade a leader that has such a slot unless the slot is listed here. For one run: -e '{patroni: {lose_slots:
-	// [cdc]}}'. For a permanent slot, site.yml accepts the gap that a restore or a rollback has left. In the inventory,
+	// [cdc]}}'. For a permanent slot, site.yml accepts the gap that a restore or a failover has left. In the inventory,
 	// the name would therefore accept every later gap too.
 	LoseSlots []string `yaml:"lose_slots"`
+	// The unlogged tables that planned work may empty, such as caches: `[app.public.sessions]`, with the database first.
+	// An entry may end with `*`, and `[all]` names every table. While another unlogged table has data, a restart leaves
+	// the leader in place, and a switchover is refused. A failover empties all of them.
+	LoseUnlogged []string `yaml:"lose_unlogged"`
 	// Makes this host a delayed replica, which replays each commit after this delay, such as 1h. It implies the tags
 	// nofailover, noloadbalance and nosync, and synchronous_mode auto does not count the host. Set it for one host. See
 	// docs/delayed-replica.md.
@@ -333,7 +337,7 @@ func (r *Role) Actions() []runner.Action {
 		}},
 		{Name: "verify", Do: inOrder(r.enableVerification, r.verifyMember, r.awaitOtherSite, region.WarnOfSilence)},
 		{Name: "admit", Wanted: hasArchive, Unanimous: true, Do: r.runAdmit},
-		{Name: runner.ActionComplete, Do: inOrder(r.runComplete, wakeArchiver, sortorder.Record)},
+		{Name: runner.ActionComplete, Do: inOrder(r.runComplete, wakeArchiver, sortorder.Record, restore.MigrateClone)},
 		{Name: "slots", Do: inOrder(memberslot.Renew, r.announceReinit)},
 		{Name: "reload", Do: r.runReload}, endpoints.ImportAction("postgres", nil),
 		// The actions of clone.yml are not pgbackrest's, since a clone may have no backups.
@@ -373,6 +377,7 @@ func (r *Role) asMember() member.Member {
 	return member.Member{
 		Timing: r.resolveTiming(), Namespace: r.Namespace, RestPort: r.RestPort, Gate: r.healthGate,
 		RestapiPassword: r.RestapiPassword, SuperuserPassword: r.SuperuserPassword, StrictReplicas: required,
+		LoseUnlogged: r.LoseUnlogged,
 	}
 }
 

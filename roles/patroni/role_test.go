@@ -21,12 +21,18 @@ import (
 
 func registry() runner.Registry {
 	return runner.Registry{
-		{Name: "cluster", New: cluster.New},
+		{Name: "cluster", New: withoutBackups},
 		{Name: "etcd", Group: "etcd", New: etcd.New, Reads: []string{"pki"}},
 		{Name: "postgres", Group: "postgres", New: postgres.New, Reads: []string{"cluster"}},
 		{Name: "patroni", Group: "postgres", New: withPasswords, Reads: []string{"cluster", "pki", "postgres"}},
 		{Name: "pki", New: pki.New},
 	}
+}
+
+func withoutBackups() runner.Role {
+	r, _ := cluster.New().(*cluster.Role)
+	r.RequireBackups = false
+	return r
 }
 
 func withPasswords() runner.Role {

@@ -85,6 +85,9 @@ func (r *Role) readStatus(ctx context.Context, o *runner.Observer, measures bool
 	}) {
 		status.AddFindings(service.MissingFiles(ctx, o, "Patroni", conf.Path)...)
 	}
+	if server.IsPrimary && measures {
+		status.AddFindings(findLackOfBackups(o.View)...)
+	}
 	status.AddFindings(reconnection.CheckCertificateFile(ctx, o)...)
 	status.AddFindings(watch.FindLostCommits(ctx, o, member.Paths(o.View).Data)...)
 	if !down {

@@ -78,7 +78,7 @@ func TestReinitNeedsTheLeadersDirectories(t *testing.T) {
 		m.Put("/var/lib/postgresql/17/orders/global/pg_control", "")
 		m.Say("\n\n"+dir+"\n", psqlPath)
 		m.Serve("POST", "http://10.0.0.12:8008/reinitialize", 200, "")
-		in.Given, in.Patience = map[string]string{"host": "db2"}, time.Second
+		in.Given, in.Patience = map[string]string{"host": "db2", "consent": "orders"}, time.Second
 		target, _ := in.Target(t, "db2", "patroni", m, false)
 		err := in.Action(t, "db2", "patroni", "reinit").Do(t.Context(), target)
 		made, deleted := strings.Index(m.Log(), "mkdir "+dir+" postgres:postgres 0700"), strings.Index(m.Log(), "/reinit")

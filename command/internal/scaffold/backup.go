@@ -28,6 +28,7 @@ const (
 
 var (
 	pkiLine            = regexp.MustCompile(`(?m)^    pki: .*\n`)
+	majorLine          = regexp.MustCompile(`(?m)^      postgres_version: .*\n`)
 	exampleBackupLines = regexp.MustCompile(`(?m)^(?:    #.*\n)*    pgbackrest: .*\n`)
 	hostName           = regexp.MustCompile(`^[A-Za-z0-9][\w.-]*$`)
 )
@@ -48,7 +49,9 @@ func (b Backup) addTo(text string, t *topology, hosts []newHost) (string, error)
 	case b.Target != "" && t.hasBackupHost():
 		return "", usagef("--backup: the topology %s has its backup host in --hosts: leave the flag out, "+
 			"or give s3://BUCKET for a second repository", t.name)
-	case b.Target == "" || isNone(b.Target):
+	case isNone(b.Target):
+		return insertAfter(text, majorLine, "      require_backups: false        # deleted data is lost for good\n"), nil
+	case b.Target == "":
 		return text, nil
 	}
 	h, err := parseBackupHost(b.Target, hosts)

@@ -62,9 +62,11 @@ func describeGaps(path string, text []byte) string {
 		fmt.Fprintf(&b, "The bucket must exist. Before the first run, write its access key into %s\n"+
 			"and the key's secret into %s, both with mode 0600.\n\n",
 			filepath.Join(dir, s3KeyFile), filepath.Join(dir, s3SecretFile))
-	} else if !slices.ContainsFunc(inventory.Parse(path, text, &config.Problems{}).Hosts, isBackupHost) {
+	} else if !slices.ContainsFunc(inventory.Parse(path, text, &config.Problems{}).Hosts, isBackupHost) &&
+		!bytes.Contains(text, []byte("require_backups: false")) {
 		b.WriteString("This cluster has NO BACKUPS, and replicas do not bring back deleted data.\n" +
-			"To add a backup host or a bucket, see docs/backups.md.\n\n")
+			"Before the first run, add a backup host or a bucket (see docs/backups.md),\n" +
+			"or set cluster.require_backups to false.\n\n")
 	}
 	if bytes.Contains(text, []byte("virtual_ips:")) {
 		b.WriteString("Most clouds do not route a virtual IP. On cloud hosts, use an inventory from --address none.\n\n")

@@ -23,6 +23,7 @@ import (
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
+	"github.com/pgrun/pgrun/roles/internal/procedure/census"
 	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
@@ -42,6 +43,7 @@ type Member struct {
 	SuperuserPassword config.Secret
 	// StrictReplicas is how many replicas synchronous_mode_strict requires for a commit, or 0.
 	StrictReplicas int
+	LoseUnlogged   census.Expendable
 	// Gate returns the conditions for taking a member out of service.
 	Gate func(*runner.View) health.Gate
 }

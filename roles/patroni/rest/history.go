@@ -12,6 +12,7 @@ import (
 // TimelineEnd is an entry of Patroni's history.
 type TimelineEnd struct {
 	Timeline int
+	LSN      int64  // at which it ended
 	Reason   string // from PostgreSQL's history file
 	// Time and Leader, which is the new one, are missing if that member did not live to record them.
 	Time   time.Time
@@ -20,9 +21,8 @@ type TimelineEnd struct {
 
 // UnmarshalJSON reads [timeline, LSN, reason, time, leader].
 func (e *TimelineEnd) UnmarshalJSON(text []byte) error {
-	var lsn json.Number
 	var at string
-	if err := json.Unmarshal(text, &[]any{&e.Timeline, &lsn, &e.Reason, &at, &e.Leader}); err != nil {
+	if err := json.Unmarshal(text, &[]any{&e.Timeline, &e.LSN, &e.Reason, &at, &e.Leader}); err != nil {
 		return fmt.Errorf("an entry of the history: %w", err)
 	}
 	e.Time, _ = time.Parse(time.RFC3339, at) // it may be missing

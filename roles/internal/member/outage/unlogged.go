@@ -12,18 +12,19 @@ import (
 // listTimeout keeps a lock on an unlogged table from using up the time of the step.
 const listTimeout = 20 * time.Second
 
-// WarnOfUnlogged names this leader's unlogged tables with rows, before a step that ends in a promotion. cause names
-// that step. The step goes on even if the tables cannot be listed.
-func WarnOfUnlogged(ctx context.Context, t *runner.Target, cause string) {
+// RefuseEmptyingUnlogged refuses a step on the leader that ends in a promotion, if that would empty an unlogged table
+// which the inventory does not name. cause names the step.
+func RefuseEmptyingUnlogged(ctx context.Context, o *runner.Observer, m member.Member, cause string) error {
+	if m.LoseUnlogged.IsAll() {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
-	now, err := census.TakeReadable(ctx, t, t, member.Server(t.View))
+	now, err := census.Take(ctx, o, member.Server(o.View))
 	if err != nil {
-		t.Warn("%s empties all unlogged tables of %s, and they could not be listed: %v", cause, t.Cluster, err)
-		return
+		return runner.Refusing("%s empties all unlogged tables, and they could not be listed", cause).
+			Because("%v", err).Next("correct that, and run this again").
+			Next("or, to accept their loss, add -e '{patroni: {lose_unlogged: [all]}}'")
 	}
-	if labels := now.UnloggedWithData(); len(labels) > 0 {
-		t.Warn("%s empties these unlogged tables of %s, because the WAL does not contain their rows: %s", cause, t.Cluster,
-			census.List(labels))
-	}
+	return m.LoseUnlogged.RefuseOthers(now, cause)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/handover"
 	"github.com/pgrun/pgrun/roles/internal/member/outage"
+	"github.com/pgrun/pgrun/roles/internal/slotgap"
 	"github.com/pgrun/pgrun/roles/internal/tools"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
@@ -73,7 +74,7 @@ func (d Drill) openDrill(ctx context.Context, t *runner.Target) error {
 		}
 	}
 	if killsLeader(what) {
-		if err := checkFailover(ctx, t); err != nil {
+		if err := d.checkFailover(ctx, t); err != nil {
 			return err
 		}
 	}
@@ -91,8 +92,8 @@ func (d Drill) openDrill(ctx context.Context, t *runner.Target) error {
 			}}))
 }
 
-// checkFailover refuses to kill this leader if clients could not reach its successor, and warns of what is lost.
-func checkFailover(ctx context.Context, t *runner.Target) error {
+// checkFailover refuses to kill this leader if clients could not reach its successor, or if rows would be lost.
+func (d Drill) checkFailover(ctx context.Context, t *runner.Target) error {
 	routes, err := outage.AskBalancers(ctx, t.Observer)
 	if err != nil {
 		return err
@@ -107,8 +108,17 @@ func checkFailover(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	routes.WarnOfUnchecked(t)
-	outage.WarnOfUnlogged(ctx, t, "the drill")
-	return nil
+	if published, _ := rest.PublishedBy(t.Host); published.LogicalSlots != "" {
+		shared, err := rest.Of(t.Host).Config(ctx, t)
+		if err != nil {
+			return err
+		}
+		if !slotgap.AreClientsHeldBack(shared) {
+			t.Warn("the clients of these logical slots may get changes that the failover loses, so status will report "+
+				"slot-gap until you have compared their data (see docs/slots.md): %s", published.LogicalSlots)
+		}
+	}
+	return outage.RefuseEmptyingUnlogged(ctx, t.Observer, d.Member, "the drill")
 }
 
 // awaitCandidates waits until each replica that Patroni may promote could accept writes at once.

@@ -22,6 +22,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member/settings"
 	"github.com/pgrun/pgrun/roles/internal/status/observe"
 	"github.com/pgrun/pgrun/roles/internal/timestamp"
+	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/probe"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -73,7 +74,7 @@ func (w Work) Actions() []runner.Action {
 					Valid: ValidTrue},
 			},
 		},
-		{Name: "upgrade", OneByOne: true, Due: upgradeDue, Rank: memberRank, Early: requireSuccessor,
+		{Name: "upgrade", OneByOne: true, Due: upgradeDue, Rank: memberRank, Early: w.checkHandover,
 			Before: w.checkHealthyAndIdle, Gate: w.checkSettled, Settle: member.Settle,
 			Do: w.whenDispensable(w.checkHealthyAndIdle, w.runUpgrade)},
 		{Name: "close", Do: w.closeUpgrade},
@@ -115,11 +116,20 @@ func (w Work) checkBeforeRestarts(ctx context.Context, o *runner.Observer) error
 	if err := w.Unused(ctx, o); err != nil {
 		return err
 	}
+	_, stale, err := conf.Service().Stale(ctx, o)
+	if err != nil {
+		return err
+	}
+	if len(stale) > 0 {
+		if err := w.refusePromotion(ctx, o, patroniRestart); err != nil {
+			return err
+		}
+	}
 	refusal := requireSuccessor(ctx, o)
 	if refusal == nil {
 		return nil
 	}
-	if inPlace, err := mustLeaderGoFirst(ctx, o); err != nil || inPlace {
+	if inPlace, err := w.mustRestartInPlace(ctx, o); err != nil || inPlace {
 		return err
 	}
 	return refusal

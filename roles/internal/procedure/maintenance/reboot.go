@@ -47,7 +47,10 @@ func (w Work) checkRebootable(ctx context.Context, o *runner.Observer) error {
 	if err := refuseLowered(ctx, o); err != nil {
 		return err
 	}
-	return requireSuccessor(ctx, o)
+	if err := requireSuccessor(ctx, o); err != nil {
+		return err
+	}
+	return w.refusePromotion(ctx, o, "the reboot of the leader") // without a successor, Patroni promotes it again
 }
 
 func (w Work) evacuateMember(ctx context.Context, t *runner.Target, out *outage.Outage) error {
@@ -67,8 +70,8 @@ func (w Work) evacuateMember(ctx context.Context, t *runner.Target, out *outage.
 		}
 		return t.Ensure(ctx, w.Whole(t)) // the other replicas follow only when they have replayed
 	}
-	if c.Leader() == t.Host.Name && !c.Standby() { // after the boot, Patroni starts the server as a replica
-		outage.WarnOfUnlogged(ctx, t, "the reboot of the leader")
+	if err := w.beforeStop(ctx, t, out, c.Leader() == t.Host.Name); err != nil {
+		return err
 	}
-	return w.beforeStop(ctx, t, out, c.Leader() == t.Host.Name)
+	return w.refusePromotion(ctx, t.Observer, "the reboot of the leader") // a job may have filled a table meanwhile
 }

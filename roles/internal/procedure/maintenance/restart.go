@@ -166,6 +166,11 @@ func (w Work) restartMember(
 			return err
 		}
 	}
+	if all && out.Successor == "" {
+		if err := w.refusePromotion(ctx, t.Observer, patroniRestart); err != nil {
+			return err
+		}
+	}
 	restart := w.restartPostgres(t)
 	if all {
 		if err := t.Ensure(ctx, conf.StopTimeout()); err != nil {
@@ -173,10 +178,6 @@ func (w Work) restartMember(
 		}
 		restart = patronikit.WithProgress(postgres.Wanted(t.View),
 			modules.Restart{Service: slowStopService(), Why: "Patroni itself must be restarted"})
-	}
-	if isLeader && all && n.TakesWrites() && out.Successor == "" {
-		// A new Patroni starts the server as a replica, and promotes it.
-		outage.WarnOfUnlogged(ctx, t, "the restart of the leader's Patroni")
 	}
 	if isLeader {
 		restart = outage.Holding(t, restart)
@@ -231,7 +232,7 @@ func (w Work) handOverFirst(
 			t.Again()
 		}
 		return isLeader, false, nil
-	case lowers:
+	case lowers, !all && w.hasUnloggedToKeep(ctx, t.Observer):
 		return isLeader, all, nil
 	}
 	if err := w.switchLeader(ctx, t, out, choice); err != nil || t.Check {

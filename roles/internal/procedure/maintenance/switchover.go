@@ -153,12 +153,27 @@ func requireSuccessor(ctx context.Context, o *runner.Observer) error {
 	return choice.RequireOneReachable(c, snapshot)
 }
 
+// checkHandover lets a run refuse before it interrupts the replicas, if the leader could not hand over afterwards.
+func (w Work) checkHandover(ctx context.Context, o *runner.Observer) error {
+	if err := requireSuccessor(ctx, o); err != nil {
+		return err
+	}
+	c, _ := rest.Of(o.Host).Cluster(ctx, o) // the gates report a silent Patroni
+	if isOnlyCandidate(o, c) {
+		return nil
+	}
+	return w.refusePromotion(ctx, o, "the switchover")
+}
+
 // prepareSwitchover chooses the candidates, and does the work that would otherwise lengthen the outage. There are none
 // after an error, or if another member is already the leader.
 func (w Work) prepareSwitchover(
 	ctx context.Context, t *runner.Target, out *outage.Outage, choice health.Successor,
 ) (candidates []string, predicted string, err error) {
 	choice.Delayed = rest.Delayed(t.View)
+	if err := w.refusePromotion(ctx, t.Observer, "the switchover"); err != nil {
+		return nil, "", err
+	}
 	if err := w.keepSlots(ctx, t, choice.Named); err != nil {
 		return nil, "", err
 	}
@@ -170,14 +185,11 @@ func (w Work) prepareSwitchover(
 			return nil, err
 		}
 		snapshot := rest.TakeSnapshot(ctx, t, t.Group("postgres"))
-		c, isFirst := snapshot.Clusters[t.Host.Name], predicted == ""
+		c := snapshot.Clusters[t.Host.Name]
 		if c.Leader() != t.Host.Name {
 			return nil, snapshot.Silent[t.Host.Name]
 		}
 		names, predicted, err = outage.ChooseSuccessor(ctx, t, choice, c, snapshot)
-		if isFirst && len(names) > 0 && !c.Standby() {
-			outage.WarnOfUnlogged(ctx, t, "the switchover")
-		}
 		return names, err
 	}
 	candidates, err = out.PrepareSwitchover(ctx, t,
@@ -189,6 +201,9 @@ func (w Work) prepareSwitchover(
 		return candidates, predicted, nil
 	}
 	if err := w.Unused(ctx, t.Observer); err != nil { // long transactions may have begun meanwhile
+		return nil, "", err
+	}
+	if err := w.refusePromotion(ctx, t.Observer, "the switchover"); err != nil { // or a job may have filled a table
 		return nil, "", err
 	}
 	return candidates, predicted, nil

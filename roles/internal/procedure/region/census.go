@@ -34,8 +34,7 @@ func (j *job) announceSwitchover(ctx context.Context) error {
 			partnerName(j.View), census.List(moved))})
 	}
 	plan.Announce(j.Target)
-	unagreed := plan.RequireConsent(j.Check || j.given.Consent != "", j.given.To)
-	return errors.Join(j.refuseSlotLoss(now), unagreed) // report both at once
+	return errors.Join(j.refuseSlotLoss(now), j.region.LoseUnlogged.RefuseOthers(now, "the switchover"))
 }
 
 func (j *job) refuseSlotLoss(now *census.Census) error {

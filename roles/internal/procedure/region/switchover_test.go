@@ -115,7 +115,7 @@ func TestSwitchoverIsRefused(t *testing.T) {
 		"a lag":             {func(w *world) { w.milan.isStalled, w.paris.wal = true, 1<<30 }, "milan does not shrink"},
 		"a lost slot":       {func(w *world) { w.member("db1").slots[0].Lost = true }, "has lost its slot"},
 		"a logical slot":    {(*world).createSlot, "lose_slots: [cdc]"},
-		"unlogged rows":     {(*world).fillUnlogged, "-e consent=milan"},
+		"unlogged rows":     {(*world).fillUnlogged, `lose_unlogged: ["app.public.carts"]`},
 		"another collation": {func(w *world) { w.member("db5").mockQuery("datcollversion", `["app"]`) }, "collation library"},
 		"a replica lacks a file": {func(w *world) {
 			w.createDictionary()
@@ -152,8 +152,8 @@ func TestThePlanNamesWhatChanges(t *testing.T) {
 		w.createSlot()
 		w.addSubscription()
 		w.member("db4").settings["TimeZone"] = "Europe/Rome"
-		w.runPlaybook(switchover, "to=milan").wantRefused("lose_slots: [cdc]", "-e consent=milan")
-		w.paris.sections["patroni"] += "lose_slots: [cdc]"
+		w.runPlaybook(switchover, "to=milan").wantRefused("lose_slots: [cdc]", "lose_unlogged")
+		w.paris.sections["patroni"] += "lose_slots: [cdc]\nlose_unlogged: [app.public.carts]"
 		announced := []string{"public.carts in app", "lose their position", "resume in milan",
 			`TimeZone from "UTC" to "Europe/Rome"`}
 		w.runPlaybook(switchover, "to=milan", "--check").wantSuccess(announced...)

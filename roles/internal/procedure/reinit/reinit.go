@@ -74,7 +74,7 @@ func (p Plan) String() string {
 	switch {
 	case !p.HasControl || p.control.IsDamaged:
 		return text + ". It has no valid pg_control: if it was ever the primary, commits that only it has are lost"
-	case !strings.HasSuffix(p.control.State, " recovery") || p.control.State == "in crash recovery":
+	case wasPrimary(p.control):
 		return text + fmt.Sprintf(". It last ran as the primary (timeline %d, checkpoint at %s): its commits that did "+
 			"not reach %s are lost", p.control.Timeline, p.control.Checkpoint, p.Leader)
 	}

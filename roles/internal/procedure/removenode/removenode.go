@@ -102,7 +102,7 @@ func (r Removal) checkRemovable(ctx context.Context, t *runner.Target) error {
 	return health.RefuseFindings(r.observeCluster(ctx, t.Observer).Findings())
 }
 
-// checkDeparting refuses if the removal would abort a long transaction on the departing host, and warns of the rows
+// checkDeparting refuses if the removal would abort a long transaction on the departing host, or lose the rows
 // that only it has. An unhealthy host is not checked, since that is presumably the reason for its removal.
 func (r Removal) checkDeparting(ctx context.Context, t *runner.Target) error {
 	unit, err := t.Unit(ctx, conf.Unit)
@@ -117,7 +117,9 @@ func (r Removal) checkDeparting(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if n.TakesWrites() {
-		outage.WarnOfUnlogged(ctx, t, "the switchover")
+		if err := outage.RefuseEmptyingUnlogged(ctx, t.Observer, r.Member, "the switchover"); err != nil {
+			return err
+		}
 	}
 	if !n.Up() {
 		return nil
