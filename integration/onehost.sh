@@ -33,7 +33,7 @@ cat >inventory.yml <<END
 all:
   vars:
     apt_repo: {source: $2}
-    cluster: {name: single, postgres_version: $version, networks: [$address/32]}
+    cluster: {name: single, postgres_version: $version, networks: [$address/32], require_backups: false}
     pki: {ca_certificate: !file ca.crt, ca_key: !file secrets/ca.key, required: true, members: true}
     patroni:
       superuser_password: !file secrets/superuser

@@ -35,13 +35,17 @@ func (l *Lab) Describe(ctx context.Context, program, text string) error {
 	if l.Release == "forky" {
 		untested = "preflight: {untested_releases: [debian forky]}\n"
 	}
+	noBackups, accepted := ", require_backups: false", "pgbouncer: {pool_mode: transaction}\npatroni: {lose_unlogged: [all]}\n"
+	if l.KeepsDefaults {
+		noBackups, accepted = "", ""
+	}
 	return errors.Join(os.WriteFile(l.Inventory(), []byte(l.Here(text)), 0o600),
 		os.WriteFile(filepath.Join(l.Dir, "group_vars", "all.yml"), fmt.Appendf(nil, `ansible_user: admin
 ansible_ssh_private_key_file: %[1]s/key
 ansible_ssh_common_args: -o UserKnownHostsFile=%[1]s/known_hosts
-cluster: {networks: [%[2]s], postgres_version: %[3]s}
+cluster: {networks: [%[2]s], postgres_version: %[3]s%[5]s}
 apt_repo: {source: distribution}
-%[4]s`, l.Dir, l.Subnet, l.Postgres(), untested), 0o600))
+%[4]s`, l.Dir, l.Subnet, l.Postgres(), untested+accepted, noBackups), 0o600))
 }
 
 // createMissingSecrets creates the secrets that text refers to and that do not exist yet.

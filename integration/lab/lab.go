@@ -40,7 +40,10 @@ type Config struct {
 	Older   bool         // apt sees only older versions until Publish
 	Subnet  netip.Prefix // default: a /24 that this machine does not use
 	Hosts   []string     // db*: etcd and postgres; lb*: balancers; others belong to no group
-	Extras               // for all of these hosts
+	// KeepsDefaults leaves out the keys with which the lab's inventories accept risks that most tests are not about: no
+	// backups, pools in transaction mode, and unlogged tables that a switchover empties.
+	KeepsDefaults bool
+	Extras        // for all of these hosts
 }
 
 // Lab is a running lab.

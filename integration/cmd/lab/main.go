@@ -49,6 +49,6 @@ func run(ctx context.Context, args []string) error {
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	config.Hosts = strings.Split(*hosts, ",")
+	config.Hosts, config.KeepsDefaults = strings.Split(*hosts, ","), *inventory != ""
 	return runSubcommand(ctx, config, *inventory, flags.Args())
 }

@@ -3,7 +3,9 @@
 package harness
 
 import (
+	"os"
 	"path/filepath"
+	"regexp"
 	"testing"
 )
 
@@ -21,9 +23,18 @@ func BuildRelease(t *testing.T, commit string) FormerRelease {
 
 func (f FormerRelease) Binary() string { return filepath.Join(f.Dir, "bin", "pgrun") }
 
-// Run runs the release's own pgrun on the cluster, and expects exit 0.
+// newerKeys matches the lab's keys that former releases do not know.
+var newerKeys = regexp.MustCompile(`, require_backups: false|(?m:^ *patroni: \{lose_unlogged: \[all\]\}\n)`)
+
+// Run runs the release's own pgrun on the cluster, and expects exit 0. The inventory lacks the newer keys meanwhile.
 func (f FormerRelease) Run(t *testing.T, c *Cluster, args ...string) {
 	t.Helper()
+	for _, path := range []string{c.Inventory(), filepath.Join(c.Dir, "group_vars", "all.yml")} {
+		if text, _ := os.ReadFile(path); newerKeys.Match(text) { // the second file may be missing
+			WriteFile(t, path, newerKeys.ReplaceAllString(string(text), ""))
+			defer WriteFile(t, path, string(text))
+		}
+	}
 	p := Prepare(t.Context(), t, append(args, "-i", c.Inventory())...)
 	p.Cmd.Path = f.Binary()
 	p.Start(t).Wait(t).Want(t, 0)

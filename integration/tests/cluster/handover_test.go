@@ -105,15 +105,17 @@ func restartPastCutReplica(t *testing.T, c *harness.Cluster) {
 		t.Log(runOn(t, c, args...).Want(t, harness.ExitRefused).WantMentions(t, unreachable, "lb2").Stdout)
 	}
 	runOn(t, c, "switchover.yml", "--check").Want(t, harness.ExitWouldChange).
-		WantMentions(t, "switchover to "+replicas[1].Name+";", "empties these unlogged tables", "carts", "caf")
+		WantMentions(t, "switchover to "+replicas[1].Name+";")
+	runOn(t, c, "switchover.yml", "-e", "{patroni: {lose_unlogged: []}}").Want(t, harness.ExitRefused).
+		WantMentions(t, "would empty these unlogged tables", "carts", "caf")
 
 	r := runUnderPooledClient(t, c, "tagged", "restart.yml", "-t", "postgres", "-e", "force=true")
-	r.Want(t, 0).WantMentions(t, "empties these unlogged tables", "carts", "writes were not watched through")
+	r.Want(t, 0).WantMentions(t, "writes were not watched through")
 	if now := c.Leader(t); now.Name != replicas[1].Name || strings.Contains(r.Output(), "public.unused") {
 		t.Errorf("%s is the leader, want %s and no word of the empty table", now.Name, replicas[1].Name)
 	}
 	if rows := harness.AppSQL(t, c.Leader(t), "SELECT count(*) FROM carts"); rows != "0" {
-		t.Errorf("the warning was wrong: the table has %s rows", rows)
+		t.Errorf("the expendable table has %s rows", rows)
 	}
 }
 

@@ -18,7 +18,8 @@ import (
 func TestLifecycle(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{
-		Name: "lifecycle", Older: true, Hosts: []string{"db1", "db2", "db3", "lb1", "lb2", "backup1", "mon1"},
+		Name: "lifecycle", Older: true, KeepsDefaults: true,
+		Hosts: []string{"db1", "db2", "db3", "lb1", "lb2", "backup1", "mon1"},
 	})
 	harness.Must(t, c.Describe(t.Context(), harness.Binary(t),
 		harness.PostponeBackups(harness.ReadExample(t, "production"))))

@@ -96,8 +96,8 @@ func checkSwitchoverRefused(t *testing.T, r *regionlab.Regions) {
 	harness.Must(t, replica.Iptables(t.Context(), append([]string{"-D"}, rule...)...))
 	fixturelab.PlaceDictionary(t, replica)
 
-	r.Run(t, "region-switchover.yml", args...).Want(t, harness.ExitRefused).WantOutput(t, "public.carts").WantOutput(t,
-		"-e consent=milan")
+	r.Run(t, "region-switchover.yml", append(args, "-e", "{patroni: {lose_unlogged: []}}")...).
+		Want(t, harness.ExitRefused).WantMentions(t, "public.carts", "lose_unlogged")
 	plan := r.Run(t, "region-switchover.yml", append(args, "--check")...).Want(t, harness.ExitWouldChange).
 		WantOutput(t, "public.carts").WantOutput(t, "lose their position").WantOutput(t, "feed in app").WantOutput(t,
 		"statement_timeout")

@@ -70,7 +70,8 @@ func TestPooledClusterOfFormat6(t *testing.T) {
 	run := func(args ...string) harness.Result {
 		return harness.Run(t, append(args, "-i", c.Inventory())...).Want(t, 0)
 	}
-	run("status").WantMentions(t, "0.6.0 or earlier has set up")
+	harness.Run(t, "status", "-i", c.Inventory()).Want(t, harness.ExitRefused).
+		WantMentions(t, "0.6.0 or earlier has set up", "synchronous_mode is off, but the inventory enables it")
 	w := harness.WriteTo(t, c.Endpoint(t, 5000), "takeover")
 	c.Site(t).Want(t, 0)
 	c.Site(t).WantUnchanged(t, len(c.Hosts))

@@ -47,7 +47,9 @@ const format7Inventory = `all:
 func TestClusterOfFormat7(t *testing.T) {
 	t.Parallel()
 	former := harness.BuildRelease(t, format7)
-	c := harness.StartLab(t, lab.Config{Name: "format-7", Ready: true, Hosts: []string{"db1", "db2", "db3", "lb1"}})
+	c := harness.StartLab(t, lab.Config{
+		Name: "format-7", Ready: true, KeepsDefaults: true, Hosts: []string{"db1", "db2", "db3", "lb1"},
+	})
 	harness.Must(t, c.Describe(t.Context(), former.Binary(), format7Inventory))
 	former.Run(t, c, "site.yml")
 	c.AwaitSyncReplica(t, "quorum_standby")
@@ -58,6 +60,14 @@ func TestClusterOfFormat7(t *testing.T) {
 	writers := map[string]*harness.Traffic{
 		"balancer": c.StartWriting(t, "balanced"), "pooler": harness.WriteTo(t, c.Endpoint(t, 6432), "pooled"),
 	}
+	const noBackups, pooled = "require_backups: false", "pool_mode: transaction"
+	refused := c.Site(t).Want(t, harness.ExitRefused).WantMentions(t, noBackups, pooled, "pool_mode: session")
+	if changes := refused.Changes(); len(changes) > 0 {
+		t.Errorf("the refused run has changed %q", changes)
+	}
+	t.Log(harness.Run(t, "site.yml", "-i", c.Inventory()).Want(t, harness.ExitRefused).Output())
+	harness.Run(t, "status", "-i", c.Inventory()).WantMentions(t, "has no repository")
+	c.RewriteInventory(t, "cluster: {", "cluster: {"+noBackups+", ", "pgbouncer: {", "pgbouncer: {"+pooled+", ")
 	r := c.Site(t).Want(t, 0)
 	t.Logf("measured: the first run over 0.7.0: %d changes in %.0f s", len(r.Changes()), r.Took.Seconds())
 	scenario.CheckSecondRun(t, c)
