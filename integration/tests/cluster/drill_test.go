@@ -16,7 +16,7 @@ import (
 func drillStep(what string, bound time.Duration) func(*testing.T, *harness.Cluster) {
 	return func(t *testing.T, c *harness.Cluster) {
 		before := c.AwaitMembers(t, time.Minute)
-		w := c.StartWriting(t, "drill")
+		w := c.StartWriting(t, "drill_"+what)
 		r := harness.Run(t, "drill", "-i", c.Inventory(), "--kill", what, "--yes", c.Name, "--output", "json")
 		w.AwaitWrites(t, 10*time.Second)
 		figures := collectFigures(r)
