@@ -130,4 +130,10 @@ func formatPq(t Target) string {
 	return t.formatURI(append(t.libpqOptions(), option{"binary_parameters", t.ifPooled("yes")}))
 }
 
-func formatMiniflux(t Target) string { return "DATABASE_URL=" + formatPq(t) }
+// formatMiniflux keeps no idle connection to a pool in session mode, which a switchover would end.
+func formatMiniflux(t Target) string {
+	if t.PoolMode == NoPool {
+		return "DATABASE_URL=" + formatPq(t)
+	}
+	return "DATABASE_URL=" + formatPq(t) + "\nDATABASE_MIN_CONNS=0"
+}
