@@ -74,7 +74,9 @@ func TestBrokenIncremental(t *testing.T) {
 func TestExpiryBesideDamage(t *testing.T) {
 	t.Parallel()
 	c, db := startOneHost(t, "damage", "forky")
-	backUp := func() { harness.Exec(t, db, "systemctl", "start", "pgrun-backup@full") }
+	backUp := func() { // systemd allows only five starts in 10 s
+		harness.Exec(t, db, "sh", "-c", "systemctl reset-failed; systemctl start pgrun-backup@full")
+	}
 	wantLeft := func(want []string) {
 		t.Helper()
 		if got := listLabels(t, db); !slices.Equal(got, want) {
