@@ -42,7 +42,8 @@ var freeKeys = map[string]string{
 	"pacemaker": "secret fencing.options fencing.secrets i_accept_split_brain",
 	"patroni": `superuser_password replication_password rewind_password restapi_password rto ttl loop_wait retry_timeout
 		copy_max_rate_mb watchdog_device longest_transaction slots.<name>.type slots.<name>.database slots.<name>.plugin
-		lose_slots lose_unlogged tags.clonefrom tags.replicatefrom tags.failover_priority tags.custom unmanaged early_failover`,
+		lose_slots lose_unlogged tags.clonefrom tags.replicatefrom tags.failover_priority tags.custom unmanaged
+		early_failover`,
 	"pgbackrest": `s3.region s3.key_type s3.key s3.key_secret s3.partner_cipher_pass s3.style s3.ca_certificate port
 		processes`,
 	"pgbouncer": "databases[].name roles[].name password application_name_add_host",

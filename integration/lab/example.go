@@ -35,7 +35,8 @@ func (l *Lab) Describe(ctx context.Context, program, text string) error {
 	if l.Release == "forky" {
 		untested = "preflight: {untested_releases: [debian forky]}\n"
 	}
-	noBackups, accepted := ", require_backups: false", "pgbouncer: {pool_mode: transaction}\npatroni: {lose_unlogged: [all]}\n"
+	noBackups := ", require_backups: false"
+	accepted := "pgbouncer: {pool_mode: transaction}\npatroni: {lose_unlogged: [all]}\n"
 	if l.KeepsDefaults {
 		noBackups, accepted = "", ""
 	}

@@ -12,10 +12,10 @@ func TestAClusterHasBackupsOrSaysThatItWantsNone(t *testing.T) {
 		cluster, postgres       string
 		isUnattended, isRefused bool
 	}{
-		"no word":                            {cluster: "require_backups: true", isRefused: true},
-		"none is wanted":                     {cluster: "require_backups: false"},
-		"its own archiver":                   {cluster: "require_backups: true", postgres: "parameters: {archive_command: x}"},
-		"an instance that configures itself": {cluster: "require_backups: true", isUnattended: true},
+		"no word":           {cluster: "require_backups: true", isRefused: true},
+		"none is wanted":    {cluster: "require_backups: false"},
+		"its own archiver":  {cluster: "require_backups: true", postgres: "parameters: {archive_command: x}"},
+		"a host on its own": {cluster: "require_backups: true", isUnattended: true},
 	} {
 		m, in := newMachine(t, "db1"), threeMembers(map[string]string{"cluster": c.cluster, "postgres": c.postgres})
 		apply(t, in, "db1", m, false)

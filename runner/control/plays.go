@@ -323,7 +323,8 @@ type heldRefusal struct {
 // host stays in the run.
 func (r *run) holdRefusal(l *link, play string, request wire.Request, done *wire.Done) bool {
 	turn := request.Turn
-	if isHeld := turn != nil && (turn.HoldsRisks && len(done.Overrides) > 0 || turn.HoldsChoices && done.IsChoice); !isHeld {
+	isHeld := turn != nil && (turn.HoldsRisks && len(done.Overrides) > 0 || turn.HoldsChoices && done.IsChoice)
+	if !isHeld {
 		return false
 	}
 	r.mu.Lock()

@@ -105,7 +105,7 @@ func copyAfterCheck(t *testing.T, c *harness.Cluster, target string) {
 	r := harness.Run(t, "site.yml", "-i", c.Inventory(), "--check").WantMentions(t, "the moments from 2", lostMoments)
 	stopFormerHost(t, c.Host("backup2"), r)
 	runCopyAdvice(t, c, r)
-	if r = harness.Run(t, "site.yml", "-i", c.Inventory()).Want(t, 0); strings.Contains(r.Output(), lostMoments) {
+	if r = c.Site(t, "-e", "consent="+c.Name).Want(t, 0); strings.Contains(r.Output(), lostMoments) {
 		t.Errorf("the repository was copied, but the run warns:\n%s", r.Stdout)
 	}
 	wantRowsInCopy(t, c, "backup1", target, "100")

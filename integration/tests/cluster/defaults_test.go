@@ -178,7 +178,8 @@ func keepLastGoodBackup(t *testing.T, c *harness.Cluster) {
 	c.Site(t, "-e", "consent="+c.Name).Want(t, 0)
 	backUp(1)
 
-	file := harness.AppSQL(t, c.Leader(t), "SELECT current_setting('data_directory') || '/' || pg_relation_filepath('cold')")
+	file := harness.AppSQL(t, c.Leader(t),
+		"SELECT current_setting('data_directory') || '/' || pg_relation_filepath('cold')")
 	for _, h := range c.Databases() {
 		harness.SQL(t, h, "CHECKPOINT")
 		harness.Exec(t, h, "sh", "-c", "echo damage | dd bs=1 seek=4000 conv=notrunc of="+file)

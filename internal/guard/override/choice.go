@@ -3,8 +3,8 @@ package override
 import "github.com/pgrun/pgrun/runner"
 
 // Choice is a refusal that the operator answers with a line of the inventory, such as one that accepts a risk for good.
-// Return it as the last step of a Unanimous action: the run then goes on with the other checks, and lists the choices of
-// all roles and hosts together.
+// Return it as the last step of a Unanimous action: the run then goes on with the other checks, and lists the
+// choices of all roles and hosts together.
 type Choice struct{ Refusal *runner.Refusal }
 
 func (c Choice) Error() string { return c.Refusal.Error() }

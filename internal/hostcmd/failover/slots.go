@@ -154,7 +154,8 @@ func (m *member) judgeSlot(c *cluster, name string, isPrimary bool) (reason stri
 		}
 	}
 	// A leader that restarts is in recovery too, and so is one whose successor has yet to be promoted.
-	isReplaced := c.Term.Leader != "" && c.Term.Leader != m.Name && c.Term.Leader == c.holder || len(c.settings.Standby) > 0
+	isReplaced := c.Term.Leader != "" && c.Term.Leader != m.Name && c.Term.Leader == c.holder ||
+		len(c.settings.Standby) > 0
 	switch {
 	case isPermanent:
 	case m.hasFile(name, markPermanent):

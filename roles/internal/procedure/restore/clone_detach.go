@@ -90,7 +90,8 @@ func (p *cloneCopy) detachFromSource(ctx context.Context, h modules.Host) error 
 func (p *cloneCopy) verifyDetached(ctx context.Context, h modules.Host) error {
 	found, err := p.turnOffAll(ctx, h)
 	if left := slices.Concat(found.Subscriptions, found.Jobs, found.Roles, found.Servers); len(left) > 0 {
-		return fmt.Errorf("subscriptions, jobs, passwords or foreign servers of the copy were still on: %s", census.List(left))
+		return fmt.Errorf("subscriptions, jobs, passwords or foreign servers of the copy were still on: %s",
+			census.List(left))
 	}
 	return err
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// AwaitDrop waits until Patroni or the watch has dropped a slot that is no longer declared, so that the next run creates a new one.
-// It then forgets the slot's gap. A slot that is in use stays, with its gap.
+// AwaitDrop waits until Patroni or the watch has dropped a slot that is no longer declared, so that the next run
+// creates a new one. It then forgets the slot's gap. A slot that is in use stays, with its gap.
 //
 // Bounded: Patroni drops the slot in its next HA loop.
 func AwaitDrop(ctx context.Context, t *runner.Target, kit patronikit.Kit, name string) error {
