@@ -94,7 +94,7 @@ func retainByCount(t *testing.T, c *harness.Cluster) {
 	c.RewriteInventory(t, "cipher_pass:", "keep_full: 2, keep_days: 14, cipher_pass:")
 	harness.Run(t, "site.yml", "-i", c.Inventory()).Want(t, exitUsage).WantMentions(t, "cannot be combined with keep_days")
 	c.RewriteInventory(t, "keep_days: 14, ", "")
-	c.Site(t, "-e", "consent="+c.Name).Want(t, 0)
+	c.Site(t, "-e", "consent=minimum").Want(t, 0)
 	takeBackup(t, c, "full")
 	before := listLabels(t, c.Host("backup2"))
 	takeBackup(t, c, "full")

@@ -66,7 +66,7 @@ func TestRepositoryPasswords(t *testing.T) {
 // applyPasswords runs site.yml, and checks which password opens each repository.
 func applyPasswords(t *testing.T, c *harness.Cluster) {
 	t.Helper()
-	r := harness.Run(t, "site.yml", "-i", c.Inventory(), "--diff", "-e", "consent="+c.Name).Want(t, 0)
+	r := harness.Run(t, "site.yml", "-i", c.Inventory(), "--diff", "-e", "consent=minimum").Want(t, 0)
 	for _, x := range []struct{ secret, host, dir string }{
 		{"backups_old", "backup1", repositoryDir},
 		{"backups", "backup2", repositoryDir},

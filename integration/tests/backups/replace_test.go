@@ -69,7 +69,7 @@ ssh() {
 func swapBackupHost(t *testing.T, c *harness.Cluster, from, to string) harness.Result {
 	t.Helper()
 	renameBackupHost(t, c, from, to)
-	r := harness.Run(t, "site.yml", "-i", c.Inventory(), "-e", "consent="+c.Name).Want(t, 0).
+	r := harness.Run(t, "site.yml", "-i", c.Inventory(), "-e", "consent=minimum").Want(t, 0).
 		WantMentions(t, "the former backup host "+from)
 	harness.Run(t, "status", "-i", c.Inventory()).Want(t, 0)
 	c.Site(t).WantUnchanged(t, 2)

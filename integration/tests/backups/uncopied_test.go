@@ -88,7 +88,7 @@ func copyAfterRun(t *testing.T, c *harness.Cluster, target string) {
 	harness.Run(t, "remove-node.yml", "-i", c.Inventory(), "--check", "-e", "host=backup1").
 		WantMentions(t, "backup1 keeps backups", "docs/backups.md#replace-the-backup-host")
 	renameBackupHost(t, c, "backup1", "backup2")
-	r := harness.Run(t, "site.yml", "-i", c.Inventory(), "-e", "consent="+c.Name).Want(t, 0).
+	r := harness.Run(t, "site.yml", "-i", c.Inventory(), "-e", "consent=minimum").Want(t, 0).
 		WantMentions(t, "the moments from 2", lostMoments)
 	stopFormerHost(t, c.Host("backup1"), r)
 	harness.Run(t, "restore-copy.yml", "-i", c.Inventory(), "-e", target).Want(t, harness.ExitRefused).
@@ -105,7 +105,7 @@ func copyAfterCheck(t *testing.T, c *harness.Cluster, target string) {
 	r := harness.Run(t, "site.yml", "-i", c.Inventory(), "--check").WantMentions(t, "the moments from 2", lostMoments)
 	stopFormerHost(t, c.Host("backup2"), r)
 	runCopyAdvice(t, c, r)
-	if r = c.Site(t, "-e", "consent="+c.Name).Want(t, 0); strings.Contains(r.Output(), lostMoments) {
+	if r = c.Site(t, "-e", "consent=minimum").Want(t, 0); strings.Contains(r.Output(), lostMoments) {
 		t.Errorf("the repository was copied, but the run warns:\n%s", r.Stdout)
 	}
 	wantRowsInCopy(t, c, "backup1", target, "100")
@@ -117,7 +117,7 @@ func returnToHost(t *testing.T, c *harness.Cluster, from, to string) harness.Res
 	renameBackupHost(t, c, from, to)
 	named := []string{"the moments from 2", lostMoments, "the repository on " + to + " ends with", "sudo tar"}
 	harness.Run(t, "site.yml", "-i", c.Inventory(), "--check").WantMentions(t, named...)
-	r := harness.Run(t, "site.yml", "-i", c.Inventory(), "-e", "consent="+c.Name).Want(t, 0).
+	r := harness.Run(t, "site.yml", "-i", c.Inventory(), "-e", "consent=minimum").Want(t, 0).
 		WantMentions(t, append(named, "incr backup")...)
 	_, segment := addRows(t, c)
 	c.AwaitArchived(t, segment)
