@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/failover/rules"
@@ -45,7 +46,8 @@ type watch struct {
 	forSlots  chan *cluster
 }
 
-// runWatch returns when ctx ends, or when pgrun has replaced the binary or the configuration: systemd starts it again.
+// runWatch returns when ctx ends. When pgrun has replaced the binary or the configuration, it executes the binary
+// again, so that its unit stays active.
 func (m *member) runWatch(ctx context.Context, limits Limits) error {
 	w := &watch{member: m, limits: limits, stopProber: func() {}, forSlots: make(chan *cluster)}
 	defer func() { w.stopProber() }()
@@ -69,7 +71,10 @@ func (m *member) runWatch(ctx context.Context, limits Limits) error {
 			break
 		}
 	}
-	return nil
+	if ctx.Err() == nil {
+		err = syscall.Exec(self, os.Args, os.Environ())
+	}
+	return err
 }
 
 func watchFiles(paths ...string) (isAnyReplaced func() bool) {

@@ -34,7 +34,6 @@ StartLimitIntervalSec=0
 [Service]
 User=postgres
 ExecStart=` + program.Line(failover.Watch(), limits.Silence.String(), limits.Crash.String()) + `
-# It exits when its program or Patroni's configuration is replaced.
 Restart=always
 RestartSec=500ms
 NoNewPrivileges=yes
