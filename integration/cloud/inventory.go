@@ -41,6 +41,8 @@ func (c *Cloud) Adapt() error {
 		i.Set(ServiceVars, "apt_repo", "{source: distribution}"),
 		i.Set(ServiceVars, "imds.endpoint", c.Metadata()),
 		i.Set(ServiceVars, "pgbackrest", ""),
+		i.Set(ClusterVars, "cluster.require_backups", "false"),
+		i.Set(ServiceVars, "pgbouncer.pool_mode", "transaction"), // the tests' clients wait through a switchover
 		i.Check(),
 	)
 }
