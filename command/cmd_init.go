@@ -71,6 +71,8 @@ others need --backup.
       --postgres-version N
                            with --from: the new cluster's major version
                            (default: the server's, or 17 if that is too old)
+      --ca                 only create a CA beside FILE, for an inventory
+                           that has none
       --next               only create a new CA to replace the one beside
                            FILE, for rotate-ca.yml`
 
@@ -88,9 +90,21 @@ func (p *program) initCommand() *cli.Command {
 			&cli.StringFlag{Name: "backup"}, &cli.StringFlag{Name: "s3-region"}, &cli.StringFlag{Name: "s3-endpoint"},
 			&cli.StringFlag{Name: "private-key"}, &cli.StringFlag{Name: "database"},
 			&cli.BoolFlag{Name: "next"}, &cli.BoolFlag{Name: "hardened"}, &cli.IntFlag{Name: "postgres-version"},
+			&cli.BoolFlag{Name: "ca"},
 		},
 		Action: p.runInit,
 	}
+}
+
+func (p *program) createOnlyCA(c *cli.Context, dir string) error {
+	flag, create := "--ca", scaffold.FirstAuthority
+	if c.Bool("next") {
+		flag, create = "--next", scaffold.NextAuthority
+	}
+	if c.NumFlags() > 1 {
+		return usagef("%s only creates a CA: leave the other flags out", flag)
+	}
+	return create(p.stdout, dir)
 }
 
 func (p *program) runInit(c *cli.Context) error {
@@ -99,11 +113,8 @@ func (p *program) runInit(c *cli.Context) error {
 	}
 	path := c.Args().First()
 	path = cmp.Or(path, defaultInventory)
-	if c.Bool("next") && c.NumFlags() > 1 {
-		return usagef("--next only creates a CA: leave the other flags out")
-	}
-	if c.Bool("next") {
-		return scaffold.NextAuthority(p.stdout, filepath.Dir(path))
+	if c.Bool("ca") || c.Bool("next") {
+		return p.createOnlyCA(c, filepath.Dir(path))
 	}
 	if c.IsSet("postgres-version") && !c.IsSet("from") {
 		return usagef("--postgres-version is for --from only: set cluster.postgres_version in the inventory")

@@ -159,6 +159,14 @@ type TLS struct {
 	Certificate string // this host's certificate
 	Key         string
 	Name        string // name expected in the peer's certificate, if not its address
+	Plain       PlainRule
+}
+
+// PlainRule says when a request is repeated without TLS if there is no handshake. That lets a running service move to
+// TLS. Only files on this host decide, so that nobody on the network can turn TLS off. The zero value never allows it.
+type PlainRule struct {
+	While string // allowed while this file exists
+	Until string // allowed until this file exists
 }
 
 // Response is an HTTP response. Its body is limited to 1 MiB or Request.MaxBody.

@@ -55,6 +55,19 @@
   hosts: all
   roles: [{action: restart}]
 
+# A running cluster that gets pki.members moves to TLS in these three phases.
+- name: Patroni uses TLS # title: move Patroni to TLS
+  hosts: all
+  roles: [{action: enable-tls}]
+
+- name: etcd requires TLS # title: close etcd to connections without TLS
+  hosts: all
+  roles: [{action: require-tls}]
+
+- name: only TLS # title: finish the move to TLS
+  hosts: all
+  roles: [{action: finish-tls}]
+
 # Extensions whose library was not loaded, and logical slots before wal_level was logical.
 - name: what waited for the restarts # title: apply what needed the restarts
   hosts: all

@@ -46,7 +46,7 @@ func TestWhichCertificatesOpenEtcd(t *testing.T) {
 
 // Roles of these groups query etcd from their hosts, so pgrun needs a certificate there.
 func TestHostsOfAllGroupsGetIntoEtcd(t *testing.T) {
-	section := &pki.Role{CACertificate: "x", Members: true}
+	section := &pki.Role{CACertificate: "x", Members: new(true)}
 	for _, entry := range roles.Registry() {
 		host := runner.Peer{Groups: []string{entry.Group}}
 		claims := section.Claims(&runner.View{Host: host})

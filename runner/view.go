@@ -29,6 +29,8 @@ type Peer struct {
 	Told map[string]json.RawMessage `json:"told,omitempty"`
 	// Claims has the claims of its roles, in the registry's order.
 	Claims []Claims `json:"claims,omitempty"`
+	// Before is set if the inventory leaves a default open that a running cluster may lack: see Inheritor.
+	Before *Former `json:"before,omitempty"`
 }
 
 // In reports whether the peer is in a group.

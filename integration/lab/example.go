@@ -37,6 +37,9 @@ func (l *Lab) Describe(ctx context.Context, program, text string) error {
 	}
 	noBackups := ", require_backups: false"
 	accepted := "pgbouncer: {pool_mode: transaction}\npatroni: {lose_unlogged: [all]}\n"
+	if !strings.Contains(text, "ca_key") {
+		accepted += "pki: {members: false, required: false}\n"
+	}
 	if l.KeepsDefaults {
 		noBackups, accepted = "", ""
 	}

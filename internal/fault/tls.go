@@ -4,4 +4,5 @@ package fault
 const (
 	CertificateRejected Code = "certificate-rejected"
 	MembersTLSDiffers   Code = "members-tls-differs"
+	MembersWithoutTLS   Code = "members-without-tls"
 )

@@ -50,7 +50,7 @@ func (h *Host) Send(ctx context.Context, r modules.Request) (*modules.Response, 
 	deadline = cmp.Or(deadline, requestDeadline)
 	bounded, cancel := gauge.WithTimeout(ctx, deadline, nil)
 	defer cancel()
-	response, err := h.roundTrip(bounded, r)
+	response, err := h.tryTLSFirst(bounded, r)
 	due, hasDeadline := bounded.Deadline()
 	switch {
 	case err == nil:

@@ -2,7 +2,7 @@
 # host. milan is a standby cluster: it follows paris, serves reads, and takes over when you say so.
 # Any one database host may be lost, or a whole region. See docs/regions.md.
 #
-# Each cluster needs its own CA: `pgrun init` in an empty directory creates one.
+# Each cluster needs its own CA: `pgrun init --ca` in an empty directory creates one.
 #
 #   pgrun site.yml -i two-regions.yml --accept-new-host-keys
 #   pgrun region-switchover.yml -i two-regions.yml -e to=milan

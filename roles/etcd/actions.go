@@ -33,6 +33,7 @@ func (r *Role) Actions() []runner.Action {
 	common[status].Show = r.showStatus
 	common = observe.WithStatus(common, r.observeQuorum)
 	return append(slices.Concat(common, r.recoveryActions(), r.rebuildActions()), r.rereadAction(), r.trustAction(),
+		r.requireTLSAction(),
 		runner.Action{Name: "restart-expired", Do: r.restartExpired},
 		runner.Action{Name: "check", Unanimous: true, Do: r.checkMembers},
 		runner.Action{Name: "replace", OneByOne: true, Due: r.replaceDue, Gate: r.gateQuorum, Settle: settleTimeout,
@@ -241,6 +242,10 @@ func (r *Role) auditTLS(ctx context.Context, o *runner.Observer) (runner.Status,
 	if _, err := m.localClient(o.Get).Status(ctx); err != nil {
 		return runner.Status{}, err
 	}
+	plain, err := m.readPlainPorts(ctx, o)
 	scheme := m.me.Client.Scheme
-	return audit.Report(audit.Judge("etcd-tls", scheme == "https", "it responds over %s", scheme)), nil
+	if plain.forClients {
+		scheme = "http"
+	}
+	return audit.Report(audit.Judge("etcd-tls", scheme == "https", "it responds over %s", scheme)), err
 }

@@ -161,8 +161,12 @@ func (m *member) resumeWithData(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
+	plain, err := m.readPlainPorts(ctx, t)
+	if err != nil {
+		return err
+	}
 	s := m.serviceSpec()
-	err = t.Ensure(ctx, m.removeStartPermit(), m.configFile(initial),
+	err = t.Ensure(ctx, m.removeStartPermit(), m.configFile(initial, plain),
 		s.DropInFile(t.Observer),
 		s.Running())
 	if err != nil {
@@ -182,7 +186,7 @@ func (m *member) startWithoutData(ctx context.Context, t *runner.Target, initial
 	s := m.serviceSpec()
 	return t.Ensure(ctx,
 		modules.File{Path: m.startPermitPath(), Content: startText, Attributes: modules.Root(0o644), IsMarker: true},
-		m.configFile(initial),
+		m.configFile(initial, plainPorts{forClients: pki.IsMoving(ctx, t, t.View)}),
 		s.DropInFile(t.Observer),
 		s.Running(),
 		modules.Until{Name: "etcd has created its data", Met: m.explainNoData, Failed: journald.CrashLoop(m.me.Name, unit)},

@@ -37,7 +37,10 @@ func (r *Role) checkMembers(ctx context.Context, t *runner.Target) error {
 	if err != nil || !known {
 		return err
 	}
-	return m.refuseMemberList(ctx, t, listed)
+	if err := m.refuseMemberList(ctx, t, listed); err != nil {
+		return err
+	}
+	return m.refuseJoiningPlain(ctx, t, listed)
 }
 
 // refuseMemberList fails if the member list contradicts the inventory, or if too many members are lost for a quorum.
@@ -245,7 +248,8 @@ func (m *member) adviseMove(moved *runner.Refusal, id uint64) error {
 
 // checkAddress fails if etcd runs at an address other than the inventory's.
 func (c hostConfig) checkAddress(me founding.Member, runs bool, id uint64, move moveAdvisor) error {
-	if !runs || c.ClientURL == "" || c.ClientURL == me.Client.String() {
+	c.ClientURL, _, _ = strings.Cut(c.ClientURL, ",")
+	if !runs || c.ClientURL == "" || api.IsAt(c.ClientURL, me.Client) {
 		return nil
 	}
 	if known, err := runner.ParseAddress(c.ClientURL); err == nil && known.Host.Addr() == me.Client.Host.Addr() &&
@@ -258,28 +262,19 @@ func (c hostConfig) checkAddress(me founding.Member, runs bool, id uint64, move 
 		me.Name, c.ClientURL, me.Client), id)
 }
 
-// refuseOtherTransport refuses to switch a member with data between plain text and TLS. Members with different
-// transports cannot communicate, so the cluster would lose its quorum, and Patroni its leader.
+// refuseOtherTransport refuses to take TLS from a member with data. It could not communicate with the others, so the
+// cluster would lose its quorum, and Patroni its leader.
 func (m *member) refuseOtherTransport(ctx context.Context, r modules.Reader) error {
 	c, err := readHostConfig(ctx, r)
-	if err != nil || c.ClientURL == "" || strings.HasPrefix(c.ClientURL, m.me.Client.Scheme+":") {
+	if err != nil || m.usesTLS() || !strings.Contains(c.ClientURL, "https:") {
 		return err
 	}
 	if data, err := hasData(ctx, r, c.DataDir); err != nil || !data {
 		return err
 	}
-	const why = "an existing cluster cannot switch between plain text and TLS, since its members would lose contact " +
-		"with each other"
-	if m.usesTLS() {
-		return runner.Refusing("etcd of %s uses plain text (%s), with data in %s, but pki.members is true",
-			m.me.Name, configPath, c.DataDir).
-			Because(why).
-			Next("leave pki.members out. Only a new cluster can enable TLS between its members").
-			Next("or move the data to a new cluster (docs/certificates.md#change-pkimembers)")
-	}
 	return runner.Refusing("etcd of %s uses TLS with the other members (%s), with data in %s, but "+
 		"pki.members is not true", m.me.Name, configPath, c.DataDir).
-		Because(why).
+		Because("TLS between the members cannot be turned off").
 		Next("set pki.members to true again, and configure the CA in the pki section")
 }
 

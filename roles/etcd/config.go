@@ -37,13 +37,14 @@ type bootstrap struct {
 	State   string `yaml:"initial-cluster-state"`
 }
 
-func (m *member) configFile(initial bootstrap) modules.Template {
+func (m *member) configFile(initial bootstrap, plain plainPorts) modules.Template {
+	peer, client, listen := m.listURLs(plain)
 	timing := m.raftTiming(m.view)
 	return modules.Template{
 		Path: configPath, Text: configText, Attributes: modules.Root(0o644),
 		Data: map[string]any{
 			"Name": m.me.Name, "DataDir": m.data, "Token": m.view.Cluster, "Begin": initial,
-			"PeerURL": m.me.Peer.String(), "ClientURL": m.me.Client.String(), "LocalURL": m.loopbackURL(),
+			"PeerURL": peer, "ClientURL": client, "ListenURLs": listen,
 			"HeartbeatInterval": timing.HeartbeatInterval, "ElectionTimeout": timing.ElectionTimeout,
 			"Retention": m.CompactionRetention.String(), "QuotaBytes": int64(m.QuotaMB) << 20,
 			"LogLevel": m.LogLevel, "TLS": m.tlsFiles(), "MetricsURL": m.metricsURL(),

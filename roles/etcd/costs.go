@@ -10,6 +10,8 @@ func (*Role) CostRules() []cost.Rule {
 	return []cost.Rule{
 		cost.Restart("etcd.heartbeat_interval etcd.election_timeout etcd.compaction_retention "+
 			"etcd.quota_mb etcd.log_level", "etcd", unit),
+		{Keys: "pki.members", Kind: runner.CostRestart, When: cost.IsEnabled,
+			Text: "restarts etcd twice on " + cost.Hosts + ", one host at a time, if it has no TLS yet"},
 		{Keys: "etcd.metrics_port pgmonitor.watched_by", Kind: runner.CostRestart, Text: "may restart etcd on " + cost.Hosts},
 	}
 }

@@ -3,7 +3,6 @@ package etcd
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"net/netip"
 	"slices"
@@ -51,11 +50,6 @@ func newMember(r *Role, v *runner.View) *member {
 
 func (m *member) otherMembers() []founding.Member {
 	return slices.DeleteFunc(slices.Clone(m.members), func(o founding.Member) bool { return o.Name == m.me.Name })
-}
-
-// loopbackURL returns the client URL that keeps working if the host's address changes.
-func (m *member) loopbackURL() string {
-	return fmt.Sprintf("%s://127.0.0.1:%d", m.me.Client.Scheme, m.ClientPort)
 }
 
 // usesTLS reports whether members and clients authenticate each other with certificates.

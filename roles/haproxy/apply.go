@@ -65,6 +65,9 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := content.keepHealthSocket(ctx, t); err != nil {
 		return err
 	}
+	if pki.IsMoving(ctx, t, t.View) {
+		content.addBridges(t.View)
+	}
 	config := modules.Template{
 		Path:       configPath,
 		Text:       configText,
@@ -199,7 +202,7 @@ func (r *Role) Actions() []runner.Action {
 	common := r.addStallCheck(observe.WithStatus(service.Actions(r.serviceSpec), r.observeRoutes))
 	return append(common, service.Reload(r.serviceSpec), r.strikeAction(), r.routeAction(),
 		recoverquorum.WitnessAction(), runner.Action{Name: consult.Routes, Show: r.showRoutes},
-		runner.Action{Name: consult.Limits, Show: r.showLimits}, r.startableAction(),
+		runner.Action{Name: consult.Limits, Show: r.showLimits}, r.startableAction(), r.finishTLSAction(),
 		endpoints.ImportAction("balancers", nil))
 }
 

@@ -26,7 +26,7 @@ func (p *publisher) Validate(*runner.View) {}
 func (p *publisher) Apply(context.Context, *runner.Target) error { return nil }
 
 func (p *publisher) Publish(v *runner.View) any {
-	api := (&pki.Role{CACertificate: "x", Members: p.Secured}).Address(v.Host.Address, p.RESTPort)
+	api := (&pki.Role{CACertificate: "x", Members: &p.Secured}).Address(v.Host.Address, p.RESTPort)
 	return rest.Published{REST: api, PostgresPort: p.PostgresPort, RTO: p.RTO}
 }
 

@@ -47,6 +47,7 @@ type templateData struct {
 	Leader  string
 	Primary primaryChoice
 	Pooled  *pooledBackend
+	Bridges []bridge
 }
 
 // listener is a port that routes to the servers whose Patroni returns 200 for Check.

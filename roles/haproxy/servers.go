@@ -57,10 +57,14 @@ func findServers(v *runner.View) ([]server, error) {
 func checkOptions(name string, patroni runner.Address) string {
 	options := fmt.Sprintf("check port %d", patroni.Port())
 	if patroni.Scheme == "https" {
-		// Verify the host name: a response from another server could route clients to the wrong leader.
-		options += fmt.Sprintf(" check-ssl verify required ca-file %s verifyhost %s", pki.AuthorityPath, name)
+		options += " check-ssl " + verifyOptions(name)
 	}
 	return options
+}
+
+// verifyOptions includes the host name: a response from another server could route clients to the wrong leader.
+func verifyOptions(name string) string {
+	return fmt.Sprintf("verify required ca-file %s verifyhost %s", pki.AuthorityPath, name)
 }
 
 // Claims returns the resources that HAProxy uses on its host.

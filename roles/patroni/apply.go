@@ -104,6 +104,7 @@ func (r *Role) writeFiles(ctx context.Context, t *runner.Target) (changed bool, 
 	// A new member verifies server certificates from its first start. An existing member starts verifying later, once all
 	// members have certificates.
 	r.verifies = allHaveCerts(t.View) && (err != nil || own.Verifies())
+	r.staysPlain = staysPlain(ctx, t.Observer)
 	content, err := r.buildConfig(ctx, t)
 	if err != nil {
 		return false, err

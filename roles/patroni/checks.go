@@ -65,7 +65,6 @@ func (r *Role) runChecks(ctx context.Context, t *runner.Target) error {
 		return nil
 	}
 	own := readInstalled(ctx, t)
-	own.warnOfNoTLS(ctx, t)
 	return inOrder(refuseHungPrimary, inParallel(
 		r.asRegion().Refuse,
 		refuseOtherMajor,
@@ -279,6 +278,9 @@ func (r *Role) refuseOtherMember(ctx context.Context, o *runner.Observer) error 
 	}
 	listens, _ := netip.ParseAddrPort(before.RestAPI.Address) // if it is invalid, the port is not compared
 	data, store := member.Paths(o.View).Data, etcdOf(o.View)
+	if store.Protocol == "https" {
+		before.Etcd.Protocol = "" // a move to TLS leads to the same etcd
+	}
 	refusal := identity.Compare(identity.Identity{
 		Cluster: before.Scope, Namespace: before.Namespace, Name: before.Name, DataDir: before.PostgreSQL.DataDir,
 		EtcdScheme: before.Etcd.Protocol, EtcdHosts: before.Etcd.Hosts, RestPort: int(listens.Port()),

@@ -201,7 +201,7 @@ func (r *Role) renderConfig(o *runner.Observer, machine postgres.Machine, limit 
 		f.PostgreSQL.FromBackup = map[string]any{"command": archive.Copy, "keep_data": true}
 	}
 	r.configureDelay(&f.PostgreSQL)
-	f.setInternalTLS(o.View)
+	f.setInternalTLS(o.View, r.staysPlain)
 	f.setWALDir(paths.WAL)
 	r.configureStandby(&f, o.View, paths)
 	text, err := yaml.Marshal(f)

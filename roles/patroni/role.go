@@ -180,6 +180,7 @@ type Role struct {
 
 	identity        string       // identity of the watchdog that Patroni may use; "" for none
 	verifies        bool         // this member verifies its upstream server's certificate
+	staysPlain      bool         // a move to TLS has not come to this member yet
 	adopting        bool         // the cluster follows a server that pgrun does not manage
 	appliedAsLeader bool         // this host applied the cluster-wide changes in this run
 	restarted       bool         // this run has restarted PostgreSQL here
@@ -339,6 +340,7 @@ func (r *Role) Actions() []runner.Action {
 		{Name: "admit", Wanted: hasArchive, Unanimous: true, Do: r.runAdmit},
 		{Name: runner.ActionComplete, Do: inOrder(r.runComplete, wakeArchiver, sortorder.Record, restore.MigrateClone)},
 		{Name: "slots", Do: inOrder(memberslot.Renew, r.announceReinit)},
+		r.enableTLSAction(work),
 		{Name: "reload", Do: r.runReload}, endpoints.ImportAction("postgres", nil),
 		// The actions of clone.yml are not pgbackrest's, since a clone may have no backups.
 	}, work.Actions(), restore.CloneActions(), shutdown.Actions(work.Member),

@@ -62,8 +62,8 @@ func validateTLS(v *runner.View) {
 		v.Problem("", "pki.required accepts only TLS clients, but postgres.parameters has a certificate without turning "+
 			"TLS on: add \"ssl: on\" to postgres.parameters")
 	case rest.Meaning(ssl) == "off":
-		v.Problem("", "pki.required accepts only TLS clients, but postgres.parameters.ssl is off: remove one of the two "+
-			"settings")
+		v.Problem("", "pki.required accepts only TLS clients, but postgres.parameters.ssl is off: remove that setting, "+
+			"or set pki.required to false")
 	}
 }
 
@@ -84,30 +84,20 @@ func (own installedConfig) refuseLostTLS(_ context.Context, t *runner.Target) er
 		Next("or, to turn TLS off, add \"ssl: off\" to postgres.parameters")
 }
 
-// warnOfNoTLS warns before a cluster is built without a CA. A slip in the section's name is enough for that.
-func (own installedConfig) warnOfNoTLS(ctx context.Context, t *runner.Target) {
-	if own.Scope != "" || runner.Section[*pki.Role](t.View).On() {
-		return
-	}
-	if _, runs := rest.UsedLocales(ctx, t, t.Group("postgres")); runs {
-		return
-	}
-	plain := "clients, replicas, etcd and Patroni"
-	if set, _ := postgresSection(t.View).Settings(); rest.Meaning(set["ssl"]) == "on" {
-		plain = "etcd and Patroni"
-	}
-	t.Warn("the new cluster %s has no TLS for %s, since pki.ca_certificate is not set. TLS between its members "+
-		"(pki.members) cannot be turned on later", t.Cluster, plain)
-}
-
 // setInternalTLS sets Patroni's trusted CA and the certificate that Patroni presents to etcd and to REST API clients.
 // The API does not request client certificates, because Patroni would accept a certificate in place of the password.
-func (f *configFile) setInternalTLS(v *runner.View) {
+func (f *configFile) setInternalTLS(v *runner.View, staysPlain bool) {
 	if !runner.Section[*pki.Role](v).Between() {
 		return
 	}
-	f.RestAPI.Certificate, f.RestAPI.Key, f.RestAPI.Authority = pki.CertificatePath(Name), pki.KeyPath(Name), pki.AuthorityPath
+	// A member that stays plain needs these too, to reach those that have moved.
+	f.RestAPI.Authority = pki.AuthorityPath
 	f.Etcd3.Certificate, f.Etcd3.Key, f.Etcd3.Authority = pki.CertificatePath(Name), pki.KeyPath(Name), pki.AuthorityPath
+	if staysPlain {
+		f.Etcd3.Protocol = "http"
+		return
+	}
+	f.RestAPI.Certificate, f.RestAPI.Key = pki.CertificatePath(Name), pki.KeyPath(Name)
 }
 
 // usesClientCA reports whether pgrun sets ssl_ca_file. It does so only for a rule that needs it: the server then
@@ -217,7 +207,7 @@ func (r *Role) enableVerification(ctx context.Context, t *runner.Target) error {
 			return nil
 		}
 	}
-	r.verifies, r.identity = true, r.watchdogSpec().Identity(ctx, t)
+	r.verifies, r.identity, r.staysPlain = true, r.watchdogSpec().Identity(ctx, t), staysPlain(ctx, t.Observer)
 	content, err := r.buildConfig(ctx, t)
 	if err != nil {
 		return err

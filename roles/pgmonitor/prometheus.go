@@ -208,20 +208,20 @@ func writeTargets(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	for _, j := range scrapeJobs(t.View) {
-		text, err := j.renderTargets()
+		text, err := yaml.Marshal(keepPlainTargets(ctx, t, j, j.listTargets()))
 		if err != nil {
 			return err
 		}
 		if err := t.Ensure(ctx,
-			modules.File{Path: j.Targets, Content: fileHeader + text, Attributes: modules.Root(0o644)}); err != nil {
+			modules.File{Path: j.Targets, Content: fileHeader + string(text), Attributes: modules.Root(0o644)}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// renderTargets returns a scrape job's target file, which lists the metrics endpoints that the hosts' roles declare.
-func (j scrapeJob) renderTargets() (string, error) {
+// listTargets returns the metrics endpoints of a scrape job, which the hosts' roles declare.
+func (j scrapeJob) listTargets() []targetGroup {
 	list := []targetGroup{}
 	for _, p := range j.Cluster.Hosts {
 		for _, e := range p.Metrics() {
@@ -237,8 +237,7 @@ func (j scrapeJob) renderTargets() (string, error) {
 			list = append(list, targetGroup{Targets: []string{e.Address.Host.String()}, Labels: labels})
 		}
 	}
-	text, err := yaml.Marshal(list)
-	return string(text), err
+	return list
 }
 
 // othersDir holds the targets and CAs of other clusters. Each file name starts with the cluster's name and a dot, which

@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/pgmonitor/alerts"
+	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -31,6 +32,7 @@ func (r *Role) Actions() []runner.Action {
 			return t.Ensure(ctx,
 				certificateMetrics(t.View))
 		}},
+		{Name: pki.EnableAction, Wanted: watchesMemberTLS, Do: writeTargets},
 		{Name: "introduce", Wanted: watchesRotation, Do: writeOtherCAs},
 		{Name: "forget", Wanted: watchesRotation, Do: dropOldCAs},
 	}

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	createCAHint = "`pgrun init` creates a CA"
+	createCAHint = "`pgrun init --ca` creates a CA"
 	lostKeyHint  = ". If the key is lost, " + replaceCAHint + ", which does not need it"
 )
 
@@ -31,12 +31,12 @@ func (r *Role) Validate(v *runner.View) {
 	r.validateNames(v)
 	r.validateLifetime(v)
 	switch {
-	case !r.On() && (r.Required || r.Members):
+	case !r.On() && (isTrue(r.Required) || isTrue(r.Members)):
 		key := "members"
-		if r.Required {
+		if isTrue(r.Required) {
 			key = "required"
 		}
-		v.Problem(key, "is true, but there is no CA: set ca_certificate and ca_key, or remove this option; "+createCAHint)
+		v.Problem(key, "is true, but there is no CA: set ca_certificate and ca_key, or set this option to false; "+createCAHint)
 		return
 	case !r.On() && r.currentCA().canSign():
 		v.Problem("ca_certificate", "is missing: set it to the signing CA's certificate, as PEM text or as `!file PATH`; "+
@@ -101,7 +101,7 @@ func (r *Role) validateCA(v *runner.View, key string, c *x509.Certificate) {
 		}
 	case fault != "":
 		v.Problem(key, "%s (%s)", fault, c.Subject)
-	case r.Members && !isRoot(c):
+	case isTrue(r.Members) && !isRoot(c):
 		v.Problem("members", "needs a dedicated root CA: %s signed %s, and anyone else with a certificate from that "+
 			"issuer could change the leader; "+createCAHint, c.Issuer, c.Subject)
 	}

@@ -99,8 +99,8 @@ func TestAddressesOfMembers(t *testing.T) {
 		want string
 	}{
 		{pki.Role{}, "http://10.0.0.11:2379"},
-		{pki.Role{CACertificate: "x"}, "http://10.0.0.11:2379"},
-		{pki.Role{CACertificate: "x", Members: true}, "https://10.0.0.11:2379"},
+		{pki.Role{CACertificate: "x", Members: new(false)}, "http://10.0.0.11:2379"},
+		{pki.Role{CACertificate: "x", Members: new(true)}, "https://10.0.0.11:2379"},
 	} {
 		address := r.Address(ip, 2379)
 		if address.String() != r.want || (pki.TLS(address).Key != "") != strings.HasPrefix(r.want, "https") {

@@ -83,7 +83,7 @@ func (r *Role) refuseUntrusted(ctx context.Context, t *runner.Target, before, no
 			Next(useTrustedCAHint, FolderOf(t.View).Authority())
 	case len(kept) > 0:
 		return r.refuseHalfway(ctx, t, kept)
-	case !r.Members:
+	case !r.Between():
 		return refuseOtherCA(t.View, before[0], now[0]).
 			Next("or, if only this host was down while the CA was replaced, delete its ca.crt and run pgrun again")
 	}

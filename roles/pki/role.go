@@ -1,6 +1,6 @@
 // Package pki manages the cluster's CA, which signs a certificate for each service that uses TLS. Clients of PostgreSQL
-// and PgBouncer can connect with sslmode=verify-full and the CA certificate. With `members`, etcd, Patroni and pgrun
-// also authenticate each other with such certificates.
+// and PgBouncer can connect with sslmode=verify-full and the CA certificate. etcd, Patroni and pgrun also authenticate
+// each other with such certificates. A cluster without a CA must set `members` and `required` to false.
 //
 // Each host generates its own private keys, and they never leave it. The CA key stays on the machine that runs pgrun,
 // which signs only the names and addresses that the inventory gives the host. With --local every host needs the CA key,
@@ -39,8 +39,8 @@ type Role struct {
 	// The CA certificate in PEM, or !file with its path. With this certificate and sslmode=verify-full, clients can verify
 	// that they are connected to this cluster, and replicas can verify their leader. If it is unset, PostgreSQL uses TLS
 	// only if postgres.parameters sets ssl and a certificate; those parameters always take precedence over this section.
-	// `pgrun init` creates a CA, and rotate-ca.yml replaces it. If there are several certificates, the first is the
-	// signing CA. To turn TLS off in a running cluster, remove the section and write `ssl: off` into postgres.parameters.
+	// `pgrun init --ca` creates a CA, and rotate-ca.yml replaces it. If there are several certificates, the first is the
+	// signing CA. To turn TLS off in a running cluster, remove the CA and write `ssl: off` into postgres.parameters.
 	CACertificate config.Text `yaml:"ca_certificate"`
 	// The CA's private key in PEM, not encrypted. Anyone who has it can impersonate any server of the cluster and access
 	// etcd. pgrun never sends it to a host; with --local each host must have it.
@@ -79,18 +79,20 @@ type Role struct {
 	Names []string `yaml:"names"`
 	// Requires TLS for clients in cluster.networks. Without it, a client that does not request TLS sends queries and
 	// receives results unencrypted. The drivers of most languages use TLS whenever the server offers it. The default is
-	// false, so that a running cluster can get certificates first; `pgrun init` writes true. Rules in postgres.hba are not
+	// true. A running cluster that admits clients without TLS must name either value. Rules in postgres.hba are not
 	// affected.
-	Required bool `yaml:"required"`
+	Required *bool `yaml:"required"`
 	// Enables TLS between the members of the cluster: etcd requires a client certificate from the cluster's CA, and
 	// Patroni's REST API presents a server certificate. Without it, anyone who can reach etcd's port can change the leader
-	// and run programs on the database hosts. Only a new cluster can enable it, since a running etcd cannot switch to TLS.
-	// The default is false for the sake of existing clusters, and `pgrun init` writes true. The members must reach each
-	// other at their inventory addresses, without NAT. The CA must be dedicated to this cluster.
-	Members bool `yaml:"members"`
+	// and run programs on the database hosts. The default is true. A running cluster without it must name either value:
+	// with true, site.yml moves it to TLS while clients write. It cannot be turned off again. The members must reach each
+	// other at their inventory addresses, without NAT. The CA must be a root that is dedicated to this cluster.
+	Members *bool `yaml:"members"`
+
+	inherited inherited
 }
 
-// New returns the pki role with its default settings, in which TLS is off.
+// New returns the pki role with its default settings.
 func New() runner.Role { return &Role{LifetimeDays: defaultLifetimeDays} }
 
 // BaseRole makes the built-in playbooks run the role even if the inventory has no pki section.
@@ -101,14 +103,27 @@ func (r *Role) On() bool { return r.CACertificate != "" }
 
 // HostRule returns the connection type for client rules in pg_hba.conf.
 func (r *Role) HostRule() string {
-	if r.On() && r.Required {
+	if r.RequiresTLS() {
 		return "hostssl"
 	}
 	return "host"
 }
 
-// Between reports whether TLS between members is enabled.
-func (r *Role) Between() bool { return r.On() && r.Members }
+// RequiresTLS reports whether clients must use TLS.
+func (r *Role) RequiresTLS() bool {
+	if r.Required != nil {
+		return r.On() && *r.Required
+	}
+	return r.On() && !r.inherited.admitsPlainClients
+}
+
+// Between reports whether the members use TLS between them, or are to move to it.
+func (r *Role) Between() bool {
+	if r.Members != nil {
+		return r.On() && *r.Members
+	}
+	return r.On() && !r.inherited.hasPlainMembers && r.Own()
+}
 
 // Address returns the URL of a member-to-member service, with https if members use TLS.
 func (r *Role) Address(host netip.Addr, port int) runner.Address {
@@ -148,7 +163,7 @@ func (r *Role) Publish(*runner.View) any {
 	}
 	digest := sha256.Sum256([]byte(r.CACertificate + r.NextCertificate))
 	return published{
-		Shared:     fmt.Sprintf("%x %t %t %d", digest, r.Required, r.Members, r.lifetimeDays()),
+		Shared:     fmt.Sprintf("%x %t %t %d", digest, !isFalse(r.Required), !isFalse(r.Members), r.lifetimeDays()),
 		IsExternal: r.SignCommand.IsSet(), IsNextExternal: r.NextSignCommand.IsSet(),
 	}
 }
@@ -165,10 +180,16 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 // Apply maintains pgrun's own client certificate and replaces server certificates that have the wrong key usage. Other
 // pgrun roles create their certificates by calling Ensure.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
+	if err := r.recordRequired(ctx, t); err != nil {
+		return err
+	}
 	if r.Between() && !groups.RunsService(t.Host) {
 		return t.Ensure(ctx, modules.File{Path: FolderOf(t.View).Key(pgrunPurpose), Absent: true})
 	}
 	r.warnOfLongerLifetime(ctx, t)
+	if err := r.beginMove(ctx, t); err != nil {
+		return err
+	}
 	if err := Ensure(ctx, t, Name); err != nil {
 		return err
 	}
@@ -221,7 +242,7 @@ type reader struct {
 
 func (r reader) Get(ctx context.Context, request modules.Request) (*modules.Response, error) {
 	if request.TLS.Key == KeyPath(pgrunPurpose) {
-		request.TLS = r.dir.TLS(pgrunPurpose)
+		request.TLS = r.dir.memberTLS()
 	}
 	return r.Reader.Get(ctx, request)
 }
@@ -238,7 +259,7 @@ func TLS(service runner.Address) modules.TLS {
 	if service.Scheme != "https" {
 		return modules.TLS{}
 	}
-	return Folder(certDir).TLS(pgrunPurpose)
+	return Folder(certDir).memberTLS()
 }
 
 // Own reports whether all trusted CAs are root CAs, which pgrun takes to mean that they are dedicated to this cluster.
@@ -258,7 +279,7 @@ func allRoots(text string) bool {
 // validatePeers requires the same pki settings on all database hosts, so that clients still trust the server after a
 // failover. With pki.members, the settings must be the same on all hosts of the cluster.
 func (r *Role) validatePeers(v *runner.View) {
-	if r.Between() {
+	if r.On() && isTrue(r.Members) { // without the key, only site.yml refuses
 		validateMembers(v)
 		return
 	}

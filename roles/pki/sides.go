@@ -24,8 +24,41 @@ func (r *Role) Trust(v *runner.View, other string) []modules.Module {
 }
 
 func (r *Role) trustPartner(ctx context.Context, t *runner.Target) error {
-	if t.Partner().Name == "" || !t.Host.In("postgres") && !t.Host.In(runner.Backups) {
+	if !keepsPartnerRecord(t.View) {
 		return nil
 	}
-	return t.Ensure(ctx, r.Trust(t.View, t.Partner().Authority)...)
+	return t.Ensure(ctx, append(r.Trust(t.View, t.Partner().Authority), partnerRecordStep(t.View))...)
+}
+
+func keepsPartnerRecord(v *runner.View) bool {
+	return v.Partner().Name != "" && (v.Host.In("postgres") || v.Host.In(runner.Backups))
+}
+
+// PartnerTLS returns the files for requests to the REST API of the other cluster of a pair, which may move to TLS at
+// another time than this one.
+func (f Folder) PartnerTLS() modules.TLS {
+	return modules.TLS{Authority: f.Sides(), Plain: modules.PlainRule{Until: f.partnerRecord()}}
+}
+
+func (f Folder) partnerRecord() string { return string(f) + "/partner-uses-tls" }
+
+// partnerRecordStep keeps the record that the other cluster's members have TLS. Once it exists, no response without
+// TLS is believed.
+func partnerRecordStep(v *runner.View) modules.Module {
+	file := modules.File{Path: FolderOf(v).partnerRecord(), Attributes: modules.Root(0o644), IsMarker: true,
+		Content: "Written by pgrun: the REST API of the other cluster of this pair uses TLS.\n"}
+	members := v.Partner().Group("postgres")
+	return modules.Func{Name: file.String(), Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+		listeners := listListeners(members, "patroni")
+		if file.Absent = len(listeners) == 0; file.Absent || exists(ctx, r, file.Path) {
+			return file.Check(ctx, r)
+		}
+		// Where the inventory omits pki.members, only a response shows what the cluster has.
+		isOpen := members[0].Before != nil
+		if len(listPlain(ctx, r, listeners)) > 0 ||
+			isOpen && len(listSecure(ctx, r, listeners, modules.TLS{Authority: FolderOf(v).Sides()})) == 0 {
+			return nil, nil
+		}
+		return file.Check(ctx, r)
+	}}
 }

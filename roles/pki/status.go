@@ -20,12 +20,25 @@ import (
 
 // Actions returns the actions on existing certificates. The services' roles create the certificates.
 func (r *Role) Actions() []runner.Action {
-	on := func(*runner.View) bool { return r.On() }
+	checks := func(*runner.View) bool { return r.On() || r.hasOpenChoice() }
 	return append(r.rotationActions(),
-		runner.Action{Name: "check", Wanted: on, Unanimous: true, Do: r.checkTrust},
-		runner.Action{Name: "status", Show: certificateStatus},
+		runner.Action{Name: "check", Wanted: checks, Unanimous: true, Do: r.runChecks},
+		runner.Action{Name: "status", Show: r.showStatus}, finishAction(),
 		runner.Action{Name: "leave", Takes: naming.Departs(), Do: deleteClientKeys},
 	)
+}
+
+func (r *Role) runChecks(ctx context.Context, t *runner.Target) error {
+	if err := r.checkTrust(ctx, t); err != nil {
+		return err
+	}
+	return r.refuseUnmadeChoices(ctx, t)
+}
+
+func (r *Role) showStatus(ctx context.Context, o *runner.Observer) (runner.Status, error) {
+	s, err := certificateStatus(ctx, o)
+	s.AddFindings(append(r.findOpenEtcd(o.View), findUnfinishedMove(ctx, o)...)...)
+	return s, err
 }
 
 // certificateStatus reports how many certificates this host has and which expires first. A certificate that is overdue

@@ -77,7 +77,7 @@ func resolveFleet(inv *inventory.Inventory, registry runner.Registry, involved [
 	f.groupPeers() // again, now that peers have what their roles publish
 	f.setPartners()
 	f.checkPartners()
-	f.checkSharedCA()
+	f.checkSharedCA(runner.Peer.AsBefore)
 	f.checkWatchers()
 	f.warnUnmonitored()
 	return f
@@ -111,6 +111,17 @@ func (f *fleet) collectClaims() {
 		shareMemory(&m.peer, before)
 		before = m.peer
 	}
+	f.memos = map[string]*runner.Memo{} // what they hold may depend on the defaults
+	for name := range f.clusters {
+		f.memos[name] = &runner.Memo{}
+	}
+	for _, m := range f.members {
+		former := *m
+		if former.roles = runner.WithFormerDefaults(m.roles); former.roles != nil {
+			peer := f.registry.Tell(m.peer, former.roles, func(role string) *runner.View { return f.roleView(&former, role) })
+			m.peer.Before = &runner.Former{Told: peer.Told, Claims: peer.Claims}
+		}
+	}
 }
 
 // shareMemory saves memory by deduplicating two peers: p reuses any published data and Claims of other that equal its
@@ -128,19 +139,19 @@ func shareMemory(p *runner.Peer, other runner.Peer) {
 }
 
 // checkSharedCA reports clusters that authenticate their members with the same CA: members of one cluster could access
-// the other.
-func (f *fleet) checkSharedCA() {
+// the other. as selects the defaults.
+func (f *fleet) checkSharedCA(as func(runner.Peer) runner.Peer) {
 	clusters := map[string]*member{}
 	for _, m := range f.members {
 		ca := f.caCertificate(m)
-		if ca == "" || !slices.ContainsFunc(m.peer.Certificates(), func(c runner.Certificate) bool { return c.Client }) {
+		if ca == "" || !slices.ContainsFunc(as(m.peer).Certificates(), func(c runner.Certificate) bool { return c.Client }) {
 			continue
 		}
 		other, known := clusters[ca]
 		if known && other.cluster != m.cluster && (f.inventory.Involved(m.host) || f.inventory.Involved(other.host)) {
 			f.problems.Add(m.host.Pos(), "", "the clusters %s and %s have the same CA (pki.ca_certificate), so hosts of one "+
-				"could access the etcd of the other: give each cluster its own CA. To create a CA, run `pgrun init` in an "+
-				"empty directory",
+				"could access the etcd of the other: give each cluster its own CA. To create a CA, run `pgrun init --ca` in an "+
+				"empty directory. Clusters that share a CA must set pki.members to false",
 				other.cluster, m.cluster)
 			return
 		}

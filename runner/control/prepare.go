@@ -137,6 +137,9 @@ func Prepare(ctx context.Context, o Options) (*Plan, error) {
 // validate collects the problems that are known without a secret or a host.
 func (p *Plan) validate() {
 	p.validateSections()
+	if len(p.applies) > 0 && p.options.Problems.Err() == nil { // only such a run can build a cluster with new defaults
+		p.fleet.checkSharedCA(func(peer runner.Peer) runner.Peer { return peer })
+	}
 	p.validateMonitored()
 	p.warnAboutWatchers()
 	if p.validateVariables() {

@@ -194,11 +194,26 @@ func (s *session) applySetup(ctx context.Context, setup *wire.Setup) error {
 		return err
 	}
 	s.setup, s.facts = setup, s.worker.Facts()
+	s.inheritDefaults(ctx)
 	s.bundle = s.newBundleClient()
 	if setup.Check {
 		s.engine.Preview = modules.NewPreview(s.worker.Host)
 	}
 	return nil
+}
+
+// inheritDefaults lets a running cluster keep what the inventory leaves open.
+func (s *session) inheritDefaults(ctx context.Context) {
+	for name, role := range s.roles {
+		inheritor, ok := role.(runner.Inheritor)
+		if !ok || s.worker.Host == nil {
+			continue
+		}
+		var isFormer bool
+		if s.roles[name], isFormer = inheritor.Inherit(ctx, s.worker.Host, s.roleView(name)); isFormer {
+			s.peers = lists.Map(s.peers, runner.Peer.AsBefore)
+		}
+	}
 }
 
 // lockHost takes the host's lock for a real run, and watches it for a check.

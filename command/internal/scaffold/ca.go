@@ -47,6 +47,26 @@ func ensureCA(out io.Writer, dir, name string) error {
 	return createCA(certificate, key)
 }
 
+// FirstAuthority creates the CA for an inventory that has none, and prints the lines to add.
+func FirstAuthority(out io.Writer, dir string) error {
+	if err := MakeAuthority(out, dir); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintf(out, `the CA is %s, and its key is %s. Next:
+
+1. Add these lines to the variables of a group that has all hosts of the cluster:
+
+     pki:
+       ca_certificate: !file ca.crt
+       ca_key: !file secrets/ca.key
+       members: true
+       required: true
+
+2. Run pgrun site.yml. If the cluster is running, first see with --check whether it has clients without TLS.
+`, filepath.Join(dir, "ca.crt"), filepath.Join(dir, "secrets", "ca.key"))
+	return err
+}
+
 // NextAuthority creates the CA that will replace the inventory's current one, and prints the next steps.
 func NextAuthority(out io.Writer, dir string) error {
 	certificate, key := filepath.Join(dir, "next.crt"), filepath.Join(dir, "secrets", "next.key")

@@ -24,7 +24,8 @@ func BuildRelease(t *testing.T, commit string) FormerRelease {
 func (f FormerRelease) Binary() string { return filepath.Join(f.Dir, "bin", "pgrun") }
 
 // newerKeys matches the lab's keys that former releases do not know.
-var newerKeys = regexp.MustCompile(`, require_backups: false|(?m:^ *patroni: \{lose_unlogged: \[all\]\}\n)`)
+var newerKeys = regexp.MustCompile(
+	`, require_backups: false|(?m:^ *(patroni: \{lose_unlogged: \[all\]|pki: \{members: false, required: false)\}\n)`)
 
 // Run runs the release's own pgrun on the cluster, and expects exit 0. The inventory lacks the newer keys meanwhile.
 func (f FormerRelease) Run(t *testing.T, c *Cluster, args ...string) {

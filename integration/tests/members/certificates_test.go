@@ -33,7 +33,6 @@ func TestCertificates(t *testing.T) {
 	harness.WriteFile(t, overlay, "all: {vars: {pki: {ca_certificate: !file ca.crt, ca_key: !file secrets/ca.key}}}\n")
 
 	before, servers := c.Invocations(t), c.PostmasterStartTimes(t)
-	checkTLSSwitchRefused(t, c, overlay)
 	w := c.StartWriting(t, "gets_tls")
 	c.Site(t, "-i", overlay).Want(t, 0)
 	w.AwaitWrites(t, 10*time.Second)

@@ -138,16 +138,3 @@ func renewMemberCertificates(t *testing.T, c *harness.Cluster, dir, overlay stri
 	})
 	c.Site(t, "-i", overlay).WantUnchanged(t, len(c.Hosts))
 }
-
-// checkTLSSwitchRefused checks that enabling pki.members on a running cluster is refused before anything changes.
-func checkTLSSwitchRefused(t *testing.T, c *harness.Cluster, overlay string) {
-	t.Helper()
-	members := filepath.Join(t.TempDir(), "members.yml")
-	harness.WriteFile(t, members, "all: {vars: {pki: {members: true}}}\n")
-	r := c.Site(t, "-i", overlay, "-i", members).Want(t, harness.ExitRefused)
-	r.WantOutput(t, "leave pki.members out")
-	if changes := r.Changes(); len(changes) > 0 {
-		t.Errorf("changed %q", changes)
-	}
-	c.Site(t, "-i", overlay, "-i", members, "--limit", "lb1").Want(t, harness.ExitRefused)
-}

@@ -25,7 +25,7 @@ func TestClusterAndBundleOfFormat5(t *testing.T) {
 	const inventory = `all:
   vars:
     cluster: {name: orders}
-    pki: {ca_certificate: !file ca.crt, ca_key: !file secrets/ca.key, members: true}
+    pki: {ca_certificate: !file ca.crt, ca_key: !file secrets/ca.key, members: true, required: false}
     pgbackrest: {cipher_pass: !file secrets/backups}
   hosts:
     db1: {ansible_host: 10.0.0.11}

@@ -9,28 +9,54 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// RefuseOtherTransport returns a refusal if a host was set up with another pki.members than the inventory has. Every
-// request to etcd and Patroni then fails, however healthy they are.
-func RefuseOtherTransport(ctx context.Context, r modules.Reader, p runner.Peer) error {
-	h := host{r}
-	isWanted := slices.ContainsFunc(p.Certificates(), func(c runner.Certificate) bool { return c.Purpose == "pgrun" })
-	if r == nil || p.Guest() || isWanted == h.has(ctx, "/etc/ssl/pgrun/pgrun.crt") {
-		return nil
+// Transport is how the services of a host were set up to reach the other members.
+type Transport int
+
+// The transports. A host that runs neither etcd, Patroni nor HAProxy has none.
+const (
+	NoTransport Transport = iota
+	Plain
+	TLS // also from the first step of a move to TLS
+)
+
+// ReadTransport reads the transport from the configuration files that pgrun has written.
+func ReadTransport(ctx context.Context, r modules.Reader, p runner.Peer) Transport {
+	if p.Guest() {
+		return NoTransport
 	}
-	// The certificate alone may be lost, or left over.
 	for _, service := range []struct{ group, file, signOfTLS string }{
 		{"etcd", "/etc/etcd/etcd.yml", "/etc/ssl/pgrun/etcd.crt"},
 		{"postgres", "/etc/patroni/config.yml", "/etc/ssl/pgrun/patroni.crt"},
-		{"balancers", "/etc/haproxy/haproxy.cfg", " check-ssl"},
+		{"balancers", "/etc/haproxy/haproxy.cfg", " verifyhost "},
 	} {
-		text := h.read(ctx, service.file)
-		if p.In(service.group) && strings.HasPrefix(text, "# Written by pgrun") &&
-			strings.Contains(text, service.signOfTLS) != isWanted {
-			return runner.Refusing("pki.members is %t, but the cluster was built with %t", isWanted, !isWanted).
-				Because("with this inventory pgrun cannot query etcd and Patroni, which may well be healthy").
-				Next("set pki.members back to %t, then run `pgrun status`", !isWanted).
-				Next("or move the data to a new cluster (docs/certificates.md#change-pkimembers)")
+		switch text := (host{r}).read(ctx, service.file); {
+		case !p.In(service.group) || !strings.HasPrefix(text, "# Written by pgrun"):
+		case strings.Contains(text, service.signOfTLS):
+			return TLS
+		default:
+			return Plain
 		}
+	}
+	return NoTransport
+}
+
+// RefuseOtherTransport returns a refusal if a host was set up with another pki.members than the inventory has.
+func RefuseOtherTransport(ctx context.Context, r modules.Reader, p runner.Peer) error {
+	isWanted := slices.ContainsFunc(p.Certificates(), func(c runner.Certificate) bool { return c.Purpose == "pgrun" })
+	if r == nil || isWanted == (host{r}).has(ctx, "/etc/ssl/pgrun/pgrun.crt") {
+		return nil
+	}
+	// The certificate alone may be lost, or left over.
+	switch transport := ReadTransport(ctx, r, p); {
+	case isWanted && transport == Plain:
+		return runner.Refusing("pki.members is true, but the cluster runs without TLS between its members").
+			Because("the change has not been applied yet").
+			Next("to move the cluster to TLS, run `pgrun site.yml`").
+			Next("or set pki.members back to false")
+	case !isWanted && transport == TLS:
+		return runner.Refusing("pki.members is false, but the cluster uses TLS between its members").
+			Because("with this inventory pgrun cannot query etcd and Patroni, which may well be healthy").
+			Next("set pki.members back to true, then run `pgrun status`")
 	}
 	return nil
 }

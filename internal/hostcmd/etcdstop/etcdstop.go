@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"strings"
 	"time"
 
 	"gopkg.in/yaml.v3"
@@ -75,7 +76,8 @@ func newClient(configPath string) (client, error) {
 		transport.TLSClientConfig = &tls.Config{Certificates: []tls.Certificate{certificate}, RootCAs: x509.NewCertPool()}
 		transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(ca)
 	}
-	return client{http: &http.Client{Transport: transport}, own: config.URL}, nil
+	own, _, _ := strings.Cut(config.URL, ",") // there are two during a move to TLS, and the first works before a restart
+	return client{http: &http.Client{Transport: transport}, own: own}, nil
 }
 
 // response has the fields that are needed of all of etcd's responses. IDs are decimal strings.

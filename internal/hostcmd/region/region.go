@@ -4,17 +4,19 @@ package region
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
+	"path"
+	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/guard/partner"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/local"
+	"github.com/pgrun/pgrun/roles/pki"
 )
 
 // Commands lists the helper commands of this package.
@@ -65,17 +67,10 @@ const queryTimeout = 4 * time.Second
 func anyMemberMatches(ctx context.Context, caFile string, urls []string, meets func(side) bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	roots := x509.NewCertPool()
-	known, _ := os.ReadFile(caFile) // without the file, no certificate is trusted
-	roots.AppendCertsFromPEM(known)
-	client := &http.Client{
-		Transport:     &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}},
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}
 	answers := make(chan *side, len(urls))
 	for _, url := range urls {
 		go func() {
-			s, err := fetchSide(ctx, client, url)
+			s, err := fetchSide(ctx, caFile, url)
 			if err != nil {
 				answers <- nil
 				return
@@ -91,21 +86,22 @@ func anyMemberMatches(ctx context.Context, caFile string, urls []string, meets f
 	return false
 }
 
-func fetchSide(ctx context.Context, client *http.Client, url string) (s side, err error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+func fetchSide(ctx context.Context, caFile, url string) (s side, err error) {
+	request := modules.Request{URL: url, Deadline: queryTimeout}
+	if strings.HasPrefix(url, "https:") {
+		dir := pki.Folder(path.Dir(caFile))
+		if request.TLS = dir.PartnerTLS(); caFile != dir.Sides() {
+			request.TLS = modules.TLS{Authority: caFile, Plain: dir.MemberRule()}
+		}
+	}
+	response, err := local.New(local.Options{}).Get(ctx, request)
 	if err != nil {
 		return s, err
 	}
-	response, err := client.Do(request)
-	if err != nil {
-		return s, err
+	if response.Status != http.StatusOK {
+		return s, fmt.Errorf("%s returned status %d", url, response.Status)
 	}
-	defer func() { _ = response.Body.Close() }()
-	if response.StatusCode != http.StatusOK {
-		return s, fmt.Errorf("%s returned %s", url, response.Status)
-	}
-	err = json.NewDecoder(io.LimitReader(response.Body, 1<<20)).Decode(&s)
-	return s, err
+	return s, json.Unmarshal(response.Body, &s)
 }
 
 // Primary returns the command `primary-side CA URL...`, a systemd condition that skips a unit on a standby cluster.

@@ -15,7 +15,8 @@ import (
 // standalone are the codes that no rule of the table has, on purpose.
 var standalone = codes(fault.Other, fault.FailoverImpossible, fault.UnattendedRunFailed, fault.CertificateExpiring,
 	fault.VersionsDiffer, fault.LocaleMissing, fault.MaintenanceScheduled, fault.UnknownMember, fault.SlotGap,
-	fault.MemoryReduced, fault.CommitsLost, fault.NoRepository, fault.SlotNotPermanent,
+	fault.MemoryReduced, fault.CommitsLost, fault.NoRepository, fault.MembersWithoutTLS,
+	fault.SlotNotPermanent,
 	fault.StandbySlotLost, fault.PoolerProcessMissing, fault.ImportSlotNearLimit,
 	fault.RestoreTestUnfinished, fault.RestoreLeftover, fault.PasswordExpiring, fault.CollationMismatch,
 	fault.ConfigurationDrift, fault.RecoveryConflicts, fault.ImportRollbackFailing, fault.ImportCopyDiffers,

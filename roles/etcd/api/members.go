@@ -30,9 +30,15 @@ func (m Member) Started() bool { return len(m.ClientURLs) > 0 }
 // Hex formats an ID as etcdctl does.
 func Hex(id uint64) string { return strconv.FormatUint(id, 16) }
 
-// At reports whether peer is one of the member's peer URLs.
+// At reports whether peer is one of the member's peer URLs, with or without TLS.
 func (m Member) At(peer runner.Address) bool {
-	return peer.IsValid() && slices.Contains(m.PeerURLs, peer.String())
+	return slices.ContainsFunc(m.PeerURLs, func(url string) bool { return IsAt(url, peer) })
+}
+
+// IsAt reports whether a URL has the IP address and the port of a, whatever its scheme.
+func IsAt(url string, a runner.Address) bool {
+	parsed, err := runner.ParseAddress(url)
+	return err == nil && parsed.Host == a.Host
 }
 
 // Members returns the cluster's ID and its members. From etcd 3.5 on the list is linearizable; 3.4 returns the queried
@@ -65,9 +71,9 @@ func (c Client) MemberRemove(ctx context.Context, id uint64) error {
 	return c.callAPI(ctx, "/v3/cluster/member/remove", byID{ID: id}, &struct{}{})
 }
 
-// MemberUpdate changes the address at which the other members reach this one.
-func (c Client) MemberUpdate(ctx context.Context, id uint64, peer runner.Address) error {
-	return c.callAPI(ctx, "/v3/cluster/member/update", byID{ID: id, PeerURLs: []runner.Address{peer}}, &struct{}{})
+// MemberUpdate changes the addresses at which the other members reach this one.
+func (c Client) MemberUpdate(ctx context.Context, id uint64, peer ...runner.Address) error {
+	return c.callAPI(ctx, "/v3/cluster/member/update", byID{ID: id, PeerURLs: peer}, &struct{}{})
 }
 
 type byID struct {

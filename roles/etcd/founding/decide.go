@@ -156,7 +156,9 @@ func (q Question) formingCluster() (Decision, bool) {
 // unknownPeerURL returns the address of a listed member that is not in the inventory, or "".
 func (q Question) unknownPeerURL(listed []api.Member) string {
 	for _, l := range listed {
-		if !slices.ContainsFunc(q.Members, func(m Member) bool { return len(l.PeerURLs) == 1 && l.At(m.Peer) }) {
+		if !slices.ContainsFunc(q.Members, func(m Member) bool {
+			return l.At(m.Peer) && !slices.ContainsFunc(l.PeerURLs, func(url string) bool { return !api.IsAt(url, m.Peer) })
+		}) {
 			return naming.Shown(strings.Join(l.PeerURLs, ", "))
 		}
 	}

@@ -39,7 +39,7 @@ type API struct {
 	// Password is needed only for modifying requests.
 	Password config.Secret
 
-	caFile string // CA file that verifies a member of another cluster
+	partnerTLS modules.TLS // for a member of another cluster
 }
 
 // Of returns a client for the Patroni REST API of host p.
@@ -129,8 +129,8 @@ func (a API) getPath(ctx context.Context, r modules.Reader, path string) (*modul
 		return nil, err
 	}
 	request := modules.Request{URL: a.Address.URL(path), Deadline: cmp.Or(a.Deadline, Deadline), TLS: pki.TLS(a.Address)}
-	if request.Recall = true; a.caFile != "" && a.Address.Scheme == "https" {
-		request.TLS = modules.TLS{Authority: a.caFile}
+	if request.Recall = true; a.partnerTLS != (modules.TLS{}) && a.Address.Scheme == "https" {
+		request.TLS = a.partnerTLS
 	}
 	response, err := r.Get(ctx, request)
 	if errors.Is(err, syscall.ECONNRESET) && modules.Pause(ctx, reopenDelay) == nil {

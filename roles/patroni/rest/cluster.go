@@ -154,7 +154,7 @@ func (m Member) Scheduled() string {
 
 func isSet(value json.RawMessage) bool { return len(value) > 0 && string(value) != "null" }
 
-// RefuseMoved refuses to change the PostgreSQL port of a running cluster, or to turn TLS on or off for its REST API.
+// RefuseMoved refuses to change the PostgreSQL port of a running cluster, or to turn off the TLS of its REST API.
 func RefuseMoved(ctx context.Context, r modules.Reader, v *runner.View) error {
 	// Members would switch one at a time as they restart. Meanwhile a balancer would reach only some servers, and for a
 	// while would not reach the leader.
@@ -164,7 +164,10 @@ func RefuseMoved(ctx context.Context, r modules.Reader, v *runner.View) error {
 		if c, err := api.Cluster(ctx, r); err == nil {
 			return c.refuseMovedPort(v)
 		}
-		api.Address.Scheme = map[string]string{"http": "https", "https": "http"}[api.Address.Scheme]
+		if api.Address.Scheme == "https" {
+			continue
+		}
+		api.Address.Scheme = "https"
 		if _, err := api.Cluster(ctx, r); err == nil {
 			return identity.Compare(identity.Identity{Rest: api.Address}, identity.Identity{Name: p.Name, Rest: Of(p).Address})
 		}

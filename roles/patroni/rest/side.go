@@ -99,12 +99,12 @@ func OwnSide(ctx context.Context, r modules.Reader, v *runner.View) Answers {
 	if !cluster.Replicates(v) {
 		return nil
 	}
-	return queryMembers(ctx, pki.FolderOf(v).Reader(r), v.Group("postgres"), "")
+	return queryMembers(ctx, pki.FolderOf(v).Reader(r), v.Group("postgres"), modules.TLS{})
 }
 
 // OtherSide is like OwnSide, but queries the other cluster of the primary/standby pair.
 func OtherSide(ctx context.Context, r modules.Reader, v *runner.View) Answers {
-	return queryMembers(ctx, r, v.Partner().Group("postgres"), pki.FolderOf(v).Sides())
+	return queryMembers(ctx, r, v.Partner().Group("postgres"), pki.FolderOf(v).PartnerTLS())
 }
 
 // Standby reports whether this cluster is a standby cluster at the moment.
@@ -123,16 +123,16 @@ func RefuseStandby(ctx context.Context, o *runner.Observer) error {
 
 // Ask queries the given members of this cluster for the cluster's role, primary or standby.
 func Ask(ctx context.Context, r modules.Reader, members []runner.Peer) Answers {
-	return queryMembers(ctx, r, members, "")
+	return queryMembers(ctx, r, members, modules.TLS{})
 }
 
-func queryMembers(ctx context.Context, r modules.Reader, members []runner.Peer, caFile string) (all Answers) {
+func queryMembers(ctx context.Context, r modules.Reader, members []runner.Peer, partnerTLS modules.TLS) (all Answers) {
 	responses := make([]Told, len(members))
 	var asking sync.WaitGroup
 	for i, p := range members {
 		asking.Go(func() {
 			api := Of(p)
-			api.Deadline, api.caFile = 3*time.Second, caFile
+			api.Deadline, api.partnerTLS = 3*time.Second, partnerTLS
 			node, err := api.Node(ctx, r)
 			if err == nil {
 				responses[i] = Told{Name: p.Name, Node: node}

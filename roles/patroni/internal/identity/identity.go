@@ -62,7 +62,7 @@ func Compare(observed, wanted Identity) error {
 			Next("or, to move the host, first run `sudo systemctl stop patroni` on %s", wanted.Name)
 	case hasChanged(observed.Rest.Scheme, wanted.Rest.Scheme):
 		return runner.Refusing("Patroni of %s listens at %s, which does not match pki.members", wanted.Name, observed.Rest).
-			Because("an existing cluster cannot turn TLS between its members on or off").
+			Because("TLS between the members cannot be turned off").
 			Next("revert the change, on all hosts of the cluster")
 	case hasChanged(observed.Port, wanted.Port):
 		return runner.Refusing("PostgreSQL of %s listens on port %d, but postgres.port is %d", wanted.Name, observed.Port,

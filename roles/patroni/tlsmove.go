@@ -1,0 +1,103 @@
+package patroni
+
+// This file has Patroni's step of a move to TLS, which package pki describes.
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/procedure/maintenance"
+	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/pki"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// staysPlain reports whether this member goes on without TLS until the action pki.EnableAction.
+func staysPlain(ctx context.Context, o *runner.Observer) bool {
+	switch readInstalled(ctx, o).Etcd.Protocol {
+	case "":
+		return pki.IsMoving(ctx, o, o.View)
+	case "http":
+		return runner.Section[*pki.Role](o.View).Between()
+	}
+	return false
+}
+
+func (r *Role) enableTLSAction(work maintenance.Work) runner.Action {
+	return runner.Action{
+		Name: pki.EnableAction, Wanted: pki.WantsMove, OneByOne: true, Gate: work.Healthy, Settle: member.Settle,
+		Do: r.enableTLS,
+		Due: func(ctx context.Context, o *runner.Observer) (string, error) {
+			if !pki.MayAdvance(ctx, o) || !staysPlain(ctx, o) || !pki.AllServeTLS(ctx, o, "etcd") {
+				return "", nil
+			}
+			return "Patroni does not use TLS yet", nil
+		},
+		Rank: func(ctx context.Context, o *runner.Observer) (int, error) {
+			if isLeader, err := member.HoldsLock(ctx, o); err != nil || !isLeader {
+				return 0, err
+			}
+			return 1, nil
+		},
+	}
+}
+
+// enableTLS gives Patroni its configuration with TLS. Patroni reads its settings for etcd only when it starts, and an
+// orderly stop would stop PostgreSQL too. So it is killed, and systemd starts it again beside the running server. That
+// is one step with the change of the file, so that no later run takes the file for what Patroni uses.
+//
+// Bounded: Patroni starts without the database.
+func (r *Role) enableTLS(ctx context.Context, t *runner.Target) error {
+	r.verifies, r.identity, r.staysPlain = readInstalled(ctx, t).Verifies(), r.watchdogSpec().Identity(ctx, t), false
+	content, err := r.buildConfig(ctx, t)
+	if err != nil {
+		return err
+	}
+	const name = "Patroni, without PostgreSQL"
+	restart := func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
+		change, err := conf.Step(content).Check(ctx, reader)
+		if err != nil || change == nil {
+			return nil, err
+		}
+		write := change.Apply
+		change.Label = modules.VerbRestart.Of(name).Because("to use TLS")
+		change.Apply = func(ctx context.Context, h modules.Host) error {
+			if err := write(ctx, h); err != nil {
+				return err
+			}
+			return killPatroni(ctx, h)
+		}
+		return change, nil
+	}
+	return t.Ensure(ctx, modules.Func{Name: "restart " + name, Find: restart},
+		modules.Until{Name: "Patroni uses TLS", Deadline: member.Settle,
+			Met: func(ctx context.Context, reader modules.Reader) (string, error) {
+				return r.explainPlainMember(ctx, reader, t.View)
+			}})
+}
+
+func killPatroni(ctx context.Context, h modules.Host) error {
+	unit, err := h.Unit(ctx, conf.Unit)
+	if err != nil || unit.MainPID == 0 {
+		return err
+	}
+	_, err = h.Exec(ctx, modules.Command{Argv: []string{"sh", "-c", `kill -KILL "$0"`, strconv.Itoa(unit.MainPID)}})
+	return err
+}
+
+// explainPlainMember returns "" once this member has told the others that it responds over TLS.
+func (r *Role) explainPlainMember(ctx context.Context, reader modules.Reader, v *runner.View) (string, error) {
+	keys, err := r.asMember().Keys(ctx, reader.Get, v)
+	if err != nil {
+		return "", err
+	}
+	if wanted := rest.Of(v.Host).Address.URL("/patroni"); keys[v.Host.Name].API != wanted {
+		return fmt.Sprintf("Patroni has not registered %s yet", wanted), nil
+	}
+	missing, _, err := member.Missing(ctx, reader, v)
+	return missing, err
+}

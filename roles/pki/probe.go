@@ -1,0 +1,78 @@
+package pki
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/runner"
+)
+
+const probeTimeout = 2 * time.Second
+
+// listener is a port of etcd or Patroni.
+type listener struct {
+	address runner.Address
+	path    string
+}
+
+// listListeners returns the listeners of the given roles that have TLS by the inventory.
+func listListeners(hosts []runner.Peer, roles ...string) []listener {
+	return slices.DeleteFunc(listAll(hosts, roles...), func(l listener) bool { return l.address.Scheme != "https" })
+}
+
+func listAll(hosts []runner.Peer, roles ...string) (list []listener) {
+	paths := map[string]string{"etcd": "/version", "patroni": "/liveness"}
+	for _, p := range hosts {
+		for _, role := range roles {
+			// The packages that declare these types import this one.
+			told, _ := runner.Published[struct{ Client, REST runner.Address }](p, role)
+			for _, address := range []runner.Address{told.Client, told.REST} {
+				if address.IsValid() {
+					list = append(list, listener{address, paths[role]})
+				}
+			}
+		}
+	}
+	return list
+}
+
+func listOwnListeners(v *runner.View) []listener { return listListeners(v.Peers(), "etcd", "patroni") }
+
+// listPlain returns the listeners that respond without TLS.
+func listPlain(ctx context.Context, r modules.Reader, all []listener) []listener {
+	return listResponding(all, func(l listener) (*modules.Response, error) {
+		l.address.Scheme = "http"
+		return r.Get(ctx, modules.Request{URL: l.address.URL(l.path), Deadline: probeTimeout})
+	})
+}
+
+// listSecure returns the listeners that respond over TLS.
+func listSecure(ctx context.Context, r modules.Reader, all []listener, files modules.TLS) []listener {
+	return listResponding(all, func(l listener) (*modules.Response, error) {
+		return r.Get(ctx, modules.Request{URL: l.address.URL(l.path), Deadline: probeTimeout, TLS: files})
+	})
+}
+
+func listResponding(all []listener, get func(listener) (*modules.Response, error)) []listener {
+	responding := make([]listener, len(all))
+	var group sync.WaitGroup
+	for i, l := range all {
+		group.Go(func() {
+			// A server that expects TLS may say so with status 400.
+			if response, err := get(l); err == nil && response.Status != http.StatusBadRequest {
+				responding[i] = l
+			}
+		})
+	}
+	group.Wait()
+	return slices.DeleteFunc(responding, func(l listener) bool { return !l.address.IsValid() })
+}
+
+func exists(ctx context.Context, r modules.Reader, path string) bool {
+	_, err := r.Lstat(ctx, path)
+	return err == nil
+}
