@@ -4,8 +4,8 @@
 # restore-copy.yml.
 #
 # The members restore beside their data while the cluster still serves. Then they
-# stop, and the restored data replaces the old data. Afterwards run
-# site.yml, since roles and passwords are those of that time. To resume an
+# stop, and the restored data replaces the old data. Roles keep their present
+# passwords and attributes. Afterwards run site.yml. To resume an
 # interrupted run, repeat the command. restore-undo.yml aborts it, as long as the
 # data has not been replaced. The copy and the replay need no controller.
 #
@@ -27,7 +27,7 @@
   roles: [{role: pgbackrest, action: archive-stopped}]
 - name: check that the cluster can be restored
   hosts: postgres # runs even if a host is unreachable, to explain what to do
-  roles: [{role: pgbackrest, action: restorable, with: [time, latest, xid, lsn, name, set, timeline, host, keep, replicas, ignore]}]
+  roles: [{role: pgbackrest, action: restorable, with: [time, latest, xid, lsn, name, set, timeline, host, keep, replicas, roles, ignore]}]
 - name: restore next to the current data
   hosts: postgres
   any_errors_fatal: true

@@ -216,6 +216,7 @@ func (j *job) writeFollowed(ctx context.Context) error {
 	if err := j.reportOutcome(ctx); err != nil {
 		return err
 	}
+	roles := j.readCarriedRoles(ctx, j)
 	j.plan.Followed = true
 	followed := writePlan(t, j.plan, "all members have the restored data")
 	if err := t.Ensure(ctx, append(j.removeMarkers(), followed)...); err != nil {
@@ -225,7 +226,7 @@ func (j *job) writeFollowed(ctx context.Context) error {
 		return nil
 	}
 	t.Report("the cluster has the data of "+j.plan.Target, 0)
-	t.Report("its roles and passwords are those of that time; to apply the inventory's again, run `pgrun site.yml`", 0)
+	j.reportRoles(roles)
 	hosts := "the database hosts"
 	if j.request.deletesReplicaData {
 		hosts = j.plan.Host
@@ -272,7 +273,7 @@ func CloseProcedure(ctx context.Context, t *runner.Target) error {
 func (j *job) removeMarkers() []modules.Module {
 	marks := []modules.Module{j.stopUnitsStep()}
 	for _, stage := range []string{
-		replicaMarker, verifiedMarker, forkedMarker, forkedMarker + pendingSuffix,
+		replicaMarker, verifiedMarker, forkedMarker, forkedMarker + pendingSuffix, rolesMarker, rolesResultMarker,
 		"copied", "replayed", "promoted", "get-wal", ownerStoppedMarker, clonedMarker, sourceMarker, promotingMarker,
 		caughtUpMarker, extentMarker, "copied" + pendingSuffix, "replayed" + pendingSuffix, caughtUpMarker + pendingSuffix,
 	} {

@@ -67,7 +67,7 @@ func (j *job) prepareCopy(ctx context.Context) error {
 	if err := runInOrder(ctx, j.awaitOtherCluster, j.replayWAL, j.awaitReadyReplica); err != nil {
 		return err
 	}
-	steps := []modules.Module{j.saveCurrentCensus()}
+	steps := []modules.Module{j.saveCurrentCensus(), j.saveRoles()}
 	if j.target.kind != "default" && !j.isOtherCluster && FindLeader(ctx, j, j.View) != "" {
 		steps = append(steps, j.previewStep())
 	}

@@ -151,6 +151,9 @@ func (j *job) finalizeData(ctx context.Context, h modules.Host, data string) err
 		return err
 	}
 	if data == j.restoredDir() {
+		if err := j.carryOverRoles(ctx, h); err != nil {
+			return err
+		}
 		if err := j.recordRestored(ctx, h); err != nil {
 			return err
 		}

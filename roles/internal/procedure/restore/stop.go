@@ -111,6 +111,9 @@ func StopMember(ctx context.Context, t *runner.Target) error {
 	if plan != nil && plan.Host == t.Host.Name && plan.To.IsZero() {
 		steps = append(steps, j.saveCurrentCensus())
 	}
+	if plan != nil && plan.Host == t.Host.Name {
+		steps = append(steps, j.saveRoles())
+	}
 	steps = append(steps, conf.StopTimeout())
 	stop := j.stopSteps()
 	if plan != nil && plan.Host != t.Host.Name {

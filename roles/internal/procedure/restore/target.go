@@ -55,6 +55,9 @@ func Variables() []runner.Variable {
 		runner.Variable{Name: "replicas", Form: "after", What: "after, to create the replicas only when the restored " +
 			"leader serves, so that it has the repository's bandwidth to itself",
 			Valid: acceptOnly("after", "leave the variable out to let the replicas copy while the leader does")},
+		runner.Variable{Name: "roles", Form: "restored", What: "restored, to get the passwords and attributes that the " +
+			"roles had at the target, also those that were revoked since",
+			Valid: acceptOnly("restored", "leave the variable out to keep the present passwords and attributes")},
 		runner.Variable{Name: "ignore", Form: dataFaults + "|" + formerHosts, Valid: validIgnore, What: dataFaults +
 			" restores even data that lacks files or objects, or has a database that cannot be read; " + formerHosts +
 			" confirms that what responds at the addresses of the backup's hosts is not its cluster; " +
@@ -73,6 +76,7 @@ type Request struct {
 	host, from, consent string
 	deletesReplicaData  bool // -e keep=leader
 	defersReplicas      bool // -e replicas=after
+	keepsRestoredRoles  bool // -e roles=restored
 }
 
 // ParseRequest parses the variables of a run, which the controller has validated.
@@ -83,6 +87,7 @@ func ParseRequest(given map[string]string) Request {
 		HasTarget: slices.ContainsFunc(Targets(), isGiven), IsRestore: slices.ContainsFunc(Variables(), isGiven),
 		host: given["host"], from: given["from"], consent: given["consent"],
 		deletesReplicaData: given["keep"] == "leader", defersReplicas: given["replicas"] == "after",
+		keepsRestoredRoles: given["roles"] == "restored",
 	}
 }
 
