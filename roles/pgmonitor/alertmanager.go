@@ -11,38 +11,19 @@ import (
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/pgmonitor/alerts"
 	"github.com/pgrun/pgrun/roles/service"
-	"github.com/pgrun/pgrun/runner"
 	"gopkg.in/yaml.v3"
 )
 
 // alertmanagerService describes Alertmanager for package service.
-func (r *Role) alertmanagerService(v *runner.View) service.Service {
+func (r *Role) alertmanagerService(flags ...string) service.Service {
 	command := fmt.Sprintf("/usr/bin/prometheus-alertmanager --config.file=%s --storage.path=/var/lib/prometheus/alertmanager/ --web.listen-address=127.0.0.1:%d",
 		alertmanagerPath, r.AlertmanagerPort)
 	return service.Service{
 		Title: "Alertmanager", Packages: apt.Packages{Names: []string{alertmanager}, Hold: true, Services: []string{alertmanager}},
 		Unit:   modules.Service{Name: alertmanager, RestartAtOnce: true, Reload: []string{alertmanagerPath}},
 		Proof:  monitorProof(r.AlertmanagerPort),
-		DropIn: execStartDropIn(command + " " + strings.Join(r.clusterFlags(v), " ")),
+		DropIn: execStartDropIn(command + " " + strings.Join(flags, " ")),
 	}
-}
-
-// clusterFlags returns the flags with which several Alertmanagers deduplicate their notifications. A single
-// Alertmanager does not listen for peers.
-func (r *Role) clusterFlags(v *runner.View) []string {
-	if len(v.Group(runner.Monitors)) < 2 {
-		return []string{"--cluster.listen-address="}
-	}
-	at := func(p runner.Peer) string {
-		return netip.AddrPortFrom(p.Address, uint16(r.AlertmanagerPeerPort)).String()
-	}
-	list := []string{"--cluster.listen-address=" + at(v.Host)}
-	for _, p := range v.Group(runner.Monitors) {
-		if p.Name != v.Host.Name {
-			list = append(list, "--cluster.peer="+at(p))
-		}
-	}
-	return list
 }
 
 // The names of receivers in Alertmanager's configuration.

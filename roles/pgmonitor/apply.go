@@ -155,13 +155,10 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 		runner.Port{Number: r.PrometheusPort, Key: "prometheus_port", What: "Prometheus", Unit: prometheus},
 		runner.Port{Number: r.AlertmanagerPort, Key: "alertmanager_port", What: "Alertmanager", Unit: alertmanager})
 	if v.Size(runner.Monitors) > 1 {
-		for _, protocol := range []string{"", "udp"} {
-			claims.Ports = append(claims.Ports, runner.Port{
-				Number: r.AlertmanagerPeerPort, Protocol: protocol, Key: "alertmanager_peer_port", What: "Alertmanager for " +
-					"the others", Unit: alertmanager,
-				Groups: []string{runner.Monitors},
-			})
-		}
+		claims.Ports = append(claims.Ports, runner.Port{
+			Number: r.AlertmanagerPeerPort, Key: "alertmanager_peer_port", What: "Alertmanager for the others",
+			Unit: alertmanager, Groups: []string{runner.Monitors},
+		})
 	}
 	return claims
 }

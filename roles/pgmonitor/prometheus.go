@@ -71,7 +71,7 @@ func (r *Role) runMonitor(ctx context.Context, t *runner.Target) error {
 	if err := writeTargets(ctx, t); err != nil {
 		return err
 	}
-	if err := r.alertmanagerService(t.View).Apply(ctx, t, r.alertmanagerConfig(private)); err != nil {
+	if err := r.applyAlertmanager(ctx, t, private); err != nil {
 		return err
 	}
 	alertsFile := modules.File{Path: alertsPath, Content: fileHeader + rules, Attributes: modules.Root(0o644),

@@ -51,9 +51,8 @@ type Role struct {
 	PrometheusPort int `yaml:"prometheus_port"`
 	// The port of Alertmanager on the monitor hosts, on localhost only.
 	AlertmanagerPort int `yaml:"alertmanager_port"`
-	// The port on which two or more Alertmanagers exchange what they have sent. It has neither encryption nor a password,
-	// so use the section firewall, which admits only the monitor hosts. Otherwise anyone on the network can silence
-	// alerts.
+	// The port on which two or more Alertmanagers exchange what they have sent. They authenticate each other
+	// with a certificate that is derived from the password.
 	AlertmanagerPeerPort int `yaml:"alertmanager_peer_port"`
 
 	// How often metrics are scraped. An alert can be delayed beyond its stated duration by up to this interval, plus

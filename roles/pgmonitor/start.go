@@ -30,7 +30,7 @@ func (r *Role) listStartChecks(v *runner.View) (list []startcheck.Checker) {
 		Data:      []string{"/var/lib/prometheus/metrics2"},
 		Validator: modules.Command{Argv: []string{"promtool", "check", "config", prometheusPath}, User: prometheus},
 	}, startcheck.Service{
-		Title: "Alertmanager", Unit: r.alertmanagerService(v).Unit, User: prometheus, Program: "/usr/bin/" + alertmanager,
+		Title: "Alertmanager", Unit: r.alertmanagerService().Unit, User: prometheus, Program: "/usr/bin/" + alertmanager,
 		Package: alertmanager, Config: alertmanagerPath,
 		Validator: modules.Command{Argv: []string{"amtool", "check-config", alertmanagerPath}, User: prometheus},
 	})

@@ -98,7 +98,7 @@ func (r *Role) showStatus(ctx context.Context, o *runner.Observer) (runner.Statu
 	if !isMonitorHost(o.View) {
 		return status, nil
 	}
-	for _, s := range []service.Service{r.prometheusService(), r.alertmanagerService(o.View)} {
+	for _, s := range []service.Service{r.prometheusService(), r.alertmanagerService()} {
 		down, err := service.Down(ctx, o, s.Title, s.Unit.Name+".service")
 		if err != nil || len(down.Faults) > 0 {
 			status.AddFindings(down.Findings...)

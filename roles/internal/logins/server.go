@@ -1,21 +1,13 @@
 package logins
 
 import (
-	"crypto/ed25519"
-	"crypto/pbkdf2"
-	"crypto/rand"
-	"crypto/sha256"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"errors"
-	"fmt"
-	"math/big"
 	"net/netip"
 	"slices"
-	"time"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/roles/internal/derived"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -105,25 +97,5 @@ func DeriveCertificate(cluster string, password config.Secret) (certificate, key
 	if password.Reveal() == "" { // anybody could derive that key
 		return "", "", errors.New("cannot derive the pooler's key: pgbouncer.password is empty")
 	}
-	const iterations = 4096 // as for the password's SCRAM verifier
-	seed, err := pbkdf2.Key(sha256.New, password.Reveal(), []byte(poolerName+" "+cluster), iterations, ed25519.SeedSize)
-	if err != nil {
-		return "", "", fmt.Errorf("cannot derive the pooler's key: %w", err)
-	}
-	private := ed25519.NewKeyFromSeed(seed) // Ed25519 signs deterministically
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: poolerName},
-		NotBefore: time.Unix(0, 0), NotAfter: time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC),
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}, BasicConstraintsValid: true,
-	}
-	signed, err := x509.CreateCertificate(rand.Reader, template, template, private.Public(), private)
-	if err != nil {
-		return "", "", fmt.Errorf("cannot sign the pooler's certificate: %w", err)
-	}
-	encoded, err := x509.MarshalPKCS8PrivateKey(private)
-	if err != nil {
-		return "", "", fmt.Errorf("cannot encode the pooler's key: %w", err)
-	}
-	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: signed})),
-		string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: encoded})), nil
+	return derived.Certificate(poolerName, cluster, password, x509.ExtKeyUsageClientAuth)
 }
