@@ -130,7 +130,7 @@ func (r *Role) Actions() []runner.Action {
 	}
 	return append(actions, service.Reload(r.serviceSpec),
 		runner.Action{Name: "check", Unanimous: true, Do: r.checkChanges},
-		runner.Action{Name: audit.Action, Show: r.auditTLS},
+		runner.Action{Name: audit.Action, Show: r.auditPooler},
 		runner.Action{Name: "reconnect", Do: r.reconnectIfChanged},
 		runner.Action{Name: "recycle", Do: r.recycleConnections, Takes: []runner.Variable{{
 			Name: "disconnect", Form: "true", What: "true, to close the clients' connections too", Valid: validateTrue,

@@ -2,10 +2,13 @@ package pgbouncer
 
 import (
 	"context"
+	"net/netip"
 	"strconv"
+	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/change/cost"
+	"github.com/pgrun/pgrun/roles/internal/logins"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -15,6 +18,8 @@ const modeKeys = "pgbouncer.pool_mode pgbouncer.databases[*].pool_mode pgbouncer
 func (r *Role) CostRules() []cost.Rule {
 	return []cost.Rule{
 		{Keys: "pgbouncer.port", Kind: runner.CostClients, Measure: r.measureClosedPort},
+		{Keys: "postgres.hba cluster.networks haproxy.client_networks pki.required", Kind: runner.CostClients,
+			Measure: r.measureLockouts},
 		cost.Restart("pgbouncer.port pgbouncer.processes pgbouncer.parameters.listen_backlog "+
 			"pgbouncer.parameters.pkt_buf pgbouncer.parameters.track_extra_parameters", "PgBouncer", unit),
 		cost.Clients(modeKeys, cost.Becomes(transactionMode),
@@ -37,6 +42,30 @@ func (r *Role) measureClosedPort(ctx context.Context, e *cost.Estimate) error {
 	if found := listenPortLine.FindStringSubmatch(text); found != nil && found[1] != strconv.Itoa(r.Port) {
 		port, _ := strconv.Atoi(found[1]) // only digits match
 		e.AddClosedPort(ctx, "pgbouncer.port", port, true)
+	}
+	return nil
+}
+
+// measureLockouts counts the clients that the pooler's present rules admit, and the wanted ones reject.
+func (r *Role) measureLockouts(ctx context.Context, e *cost.Estimate) error {
+	present, err := e.ReadOwnFile(ctx, hbaPath)
+	wanted := renderHBA(e.View)
+	if err != nil || present == "" || present == wanted {
+		return err
+	}
+	clients, err := r.listClients(ctx, e.Observer)
+	if err != nil {
+		return err
+	}
+	var sessions []logins.Session
+	for _, c := range clients {
+		address, _ := netip.ParseAddr(c["addr"]) // a client on a Unix socket has none
+		sessions = append(sessions,
+			logins.Session{Role: c["user"], Database: c["database"], Address: address.Unmap(), HasTLS: c["tls"] != ""})
+	}
+	if count := logins.CountLockouts(sessions, strings.Split(present, "\n"), strings.Split(wanted, "\n")); count > 0 {
+		e.Add(cost.Item{Key: e.ChooseKey("", "postgres.hba"), Text: "PgBouncer keeps " + cost.Sessions + " from reconnecting",
+			Sessions: count, IsEndless: true})
 	}
 	return nil
 }

@@ -291,7 +291,7 @@ func (r *Role) validatePlace(v *runner.View) {
 			"so take either the balancers or the database hosts out of that group", v.Host.Name)
 	case !usesTLS(v):
 		v.Problem("", "%s is a pooler in front of HAProxy, and fetches password verifiers from the leader: that needs TLS, "+
-			"so add a pki section to the inventory (`pgrun init` creates a CA)", v.Host.Name)
+			"so add a pki section to the inventory (`pgrun init --ca` creates a CA)", v.Host.Name)
 	}
 }
 

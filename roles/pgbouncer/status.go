@@ -42,6 +42,7 @@ func (r *Role) collectStatus(ctx context.Context, o *runner.Observer) (runner.St
 	if err != nil {
 		return status, err
 	}
+	status.Notes = append(status.Notes, noteAdvisories(ctx, o)...)
 	var open logfaults.PooledServers
 	if slices.ContainsFunc(status.Facts, func(f runner.Fact) bool { return f.Name == details.FactClients }) {
 		open = r.addPool(ctx, o, &status) // the console has answered

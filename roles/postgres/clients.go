@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/roles/internal/logins"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
@@ -25,7 +27,7 @@ func (r *Role) loginPolicy() logins.Policy {
 		p.Rules = append(p.Rules, logins.Rule{
 			Type: rule.connectionType(), Databases: splitNames(rule.Database), Users: splitNames(rule.User),
 			Network: network, Method: rule.authMethod(), Options: rule.Options.Others,
-			HasBindPassword: rule.Options.LDAPBindPassword.IsSet(),
+			HasBindPassword: rule.Options.LDAPBindPassword.IsSet(), IsDirectOnly: rule.DirectOnly,
 		})
 	}
 	for _, role := range r.Roles {
@@ -59,6 +61,11 @@ func (r *Role) validateLogins(v *runner.View) {
 	if r.ClientCA != "" && !isCertificateBundle(string(r.ClientCA)) {
 		v.Problem("client_ca", "must be certificates in PEM and nothing else, as in `client_ca: !file clients.crt`")
 	}
+	if ca := runner.Section[*pki.Role](v); ca.Between() &&
+		strings.Contains(string(r.ClientCA), strings.TrimSpace(string(ca.CACertificate))) {
+		v.Warning("client_ca", "has the cluster's own CA, whose client certificates also open etcd: give the clients "+
+			"certificates from another CA, and then replace the cluster's")
+	}
 	policy := r.loginPolicy()
 	for i, rule := range policy.Rules {
 		if why := r.explainMissingTLS(v, rule); why != "" {
@@ -80,16 +87,28 @@ func (r *Role) explainMissingTLS(v *runner.View, rule logins.Rule) string {
 	set, _ := r.Settings()
 	switch ca := runner.Section[*pki.Role](v); {
 	case set["ssl"] == "off", set["ssl"] == "" && !ca.On():
-		return "works on no port, because PostgreSQL has no TLS: it needs the section pki (`pgrun init` creates a CA)"
+		return "works on no port, because PostgreSQL has no TLS: it needs the section pki (`pgrun init --ca` creates a CA)"
 	case !rule.NeedsCA(), r.ClientCA != "", set["ssl_ca_file"] != "":
 		return ""
 	case !ca.On():
 		return "works on no port, because no CA verifies the clients' certificates: set postgres.client_ca"
-	case ca.Between():
-		return "accepts client certificates from the cluster's CA, but with pki.members these also open etcd, and so " +
-			"give control of the cluster: sign them with another CA, and name that in postgres.client_ca"
 	}
 	return ""
+}
+
+// refuseOpenAccess refuses rules that give a client more than they seem to.
+func (r *Role) refuseOpenAccess(v *runner.View) error {
+	policy, ca := r.loginPolicy(), runner.Section[*pki.Role](v)
+	bypasses := policy.RefuseBypasses(v, ca.RequiresTLS())
+	if set, _ := r.Settings(); !policy.NeedsCA() || !ca.Between() || r.ClientCA != "" || set["ssl_ca_file"] != "" {
+		return bypasses
+	}
+	refusal := runner.Refusing("postgres.hba accepts client certificates, but postgres.client_ca is not set").
+		Because("a certificate from the cluster's own CA also opens etcd, and so gives control of the cluster").
+		Next("sign the clients' certificates with another CA, and set `postgres: {client_ca: !file clients.crt}`").
+		Next("or, while clients still have certificates from the cluster's CA, put both CAs into that file. " +
+			"Afterwards replace the cluster's CA with rotate-ca.yml")
+	return errors.Join(bypasses, override.Choice{Refusal: refusal})
 }
 
 // isCertificateBundle reports whether text has at least one PEM block, and all are certificates. PostgreSQL does not

@@ -35,6 +35,9 @@ type Rule struct {
 	// Options of the method, by their names in pg_hba.conf. ldapbindpasswd and radiussecrets are secrets, and may come
 	// from !env, !file or !command.
 	Options Options `yaml:"options"`
+	// Accepts that the rule does not hold behind HAProxy, where all clients have the balancer's address. Without this key,
+	// site.yml refuses a rule that a client could bypass there.
+	DirectOnly bool `yaml:"direct_only"`
 }
 
 // Options are the options of an authentication method.

@@ -79,6 +79,9 @@ type Role struct {
 	// corrects the number, which takes effect at the next boot. If shared_buffers is given, pgrun reserves none: set
 	// vm.nr_hugepages in os.sysctl.
 	//
+	// A setting that may hold a secret, such as a command or an application's own, is kept out of etcd: each member has
+	// it in its own configuration.
+	//
 	// The other defaults are listed below, with their reasons.
 	Parameters map[string]any `yaml:"parameters"`
 	// The database roles. Other roles are left alone; a warning names those
@@ -93,8 +96,8 @@ type Role struct {
 	// names them.
 	HBA []Rule `yaml:"hba"`
 	// The CA certificates in PEM, or !file with their path, that verify clients under rules with the method cert or the
-	// option clientcert. The default is the CA of the section pki. With pki.members, use another one: any client
-	// certificate from the cluster's CA also opens etcd. ssl_ca_file in parameters takes precedence.
+	// option clientcert. Such rules need it, since a client certificate from the cluster's CA also opens etcd. Only with
+	// pki.members false is the cluster's CA the default. ssl_ca_file in parameters takes precedence.
 	ClientCA config.Text `yaml:"client_ca"`
 
 	isHardened bool // by cluster.hardening
@@ -239,7 +242,16 @@ func (r *Role) ValidateSecrets(v *runner.View) {
 
 // Actions returns the role's only action, "check", which validates the server settings before anything is changed.
 func (r *Role) Actions() []runner.Action {
-	return []runner.Action{{Name: "check", Unanimous: true, Do: r.runPreflight}}
+	return []runner.Action{{Name: "check", Unanimous: true, Do: r.runChecks}}
+}
+
+// runChecks leaves the rules of access to a run from outside: an instance that configures itself may be replacing a
+// lost member.
+func (r *Role) runChecks(ctx context.Context, t *runner.Target) error {
+	if err := r.runPreflight(ctx, t); err != nil || t.Unattended {
+		return err
+	}
+	return r.refuseOpenAccess(t.View)
 }
 
 // runPreflight refuses settings that this host could not run with, before any host is changed. If the postgres binary

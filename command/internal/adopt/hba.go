@@ -162,9 +162,10 @@ func (s *Source) hbaRejects() (copied []reject) {
 			"or are carried over only for the existing roles; add the ones you need to postgres.hba:\n  "+strings.Join(left,
 			"\n  "))
 	}
-	s.addWarning(s.newlyAdmitted(admitting), "the new cluster will allow remote logins that the source's pg_hba.conf "+
+	omitted, pairs := s.rejectOmitted(admitting)
+	s.addWarning(pairs, "the new cluster will allow remote logins that the source's pg_hba.conf "+
 		"does not allow, for these role:database pairs: %s. To block them, add rules with `method: reject` to postgres.hba")
-	return copied
+	return append(copied, omitted...)
 }
 
 // copyReject converts the reject rule r to postgres.hba rules, and reports whether they are equivalent to r. If
@@ -201,23 +202,26 @@ func anyMatches(rules []rule, database string, user role) bool {
 	return slices.ContainsFunc(rules, func(r rule) bool { return r.matchesLogin(database, user) })
 }
 
-// newlyAdmitted returns the role:database pairs that match no rule in the source server's pg_hba.conf. The source
-// denies these logins, but the new cluster will allow them.
-func (s *Source) newlyAdmitted(admitting []rule) (pairs []string) {
-	const maxPairs = 40
+// rejectOmitted returns rules for the logins that match no rule in the source server's pg_hba.conf. The source denies
+// them, but the new cluster would allow them. pairs lists those, as role:database, whose names no rule can have.
+func (s *Source) rejectOmitted(admitting []rule) (rules []reject, pairs []string) {
 	rejects := slices.DeleteFunc(slices.Clone(s.Rules), func(r rule) bool {
 		return r.Method != methodReject || !r.isRemote() || r.isGeneral()
 	})
-	for _, user := range s.loginRoles() {
-		for _, d := range s.Databases {
-			if !d.Closed && d.Name != "template1" && !user.NoPassword &&
-				!anyMatches(admitting, d.Name, user) && !anyMatches(rejects, d.Name, user) {
+	anywhere := rule{Type: "host", Address: all}
+	for _, d := range s.Databases {
+		var users []string
+		for _, user := range s.loginRoles() {
+			switch {
+			case d.Closed, d.Name == "template1", user.NoPassword, anyMatches(admitting, d.Name, user),
+				anyMatches(rejects, d.Name, user):
+			case isKeyword(user.Name), isKeyword(d.Name), anywhere.rejectRules([]string{d.Name}, []string{user.Name}) == nil:
 				pairs = append(pairs, user.Name+":"+d.Name)
+			default:
+				users = append(users, user.Name)
 			}
 		}
+		rules = append(rules, anywhere.rejectRules([]string{d.Name}, users)...)
 	}
-	if len(pairs) > maxPairs {
-		return append(pairs[:maxPairs], fmt.Sprintf("…%d more", len(pairs)-maxPairs))
-	}
-	return pairs
+	return rules, pairs
 }

@@ -56,7 +56,7 @@ func TestRulesThatRestrictAreCopiedOrNamed(t *testing.T) {
 		"a reject that is never reached": {[]string{open, "host all bob 0.0.0.0/0 reject"}, "[]", []string{"line 2:"}},
 		"kept out by omission": {
 			[]string{"host app all 10.0.0.0/8 md5", "host secret ann 10.0.0.0/8 md5", "host all all all reject"},
-			"[]", []string{"for these role:database pairs: bob:secret.", "line 3: host all all all reject"},
+			"[{host secret bob 0.0.0.0/0 reject} {host secret bob ::/0 reject}]", []string{"line 3: host all all all reject"},
 		},
 		"a host name, a pattern and another method": {
 			[]string{"host all bob old.test reject", "host all /^a all reject", "hostssl all all all cert"},

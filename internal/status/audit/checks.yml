@@ -141,7 +141,8 @@
   groups: [etcd]
   title: etcd requires TLS
   inventory: "pki: {members: true}"
-  advice: "only a new cluster can get this: see docs/certificates.md#change-pkimembers, and until then set firewall.enabled"
+  advice: site.yml moves a running cluster to TLS while clients write (docs/certificates.md#move-a-running-cluster-to-tls)
+- {id: pgbouncer-advisories, source: pgrun, groups: [poolers], title: PgBouncer has the fixes of known advisories}
 - {id: backups, source: pgrun, groups: [backup], title: each repository has a recent backup, inventory: *backups, advice: *repository}
 - id: restore-test
   source: pgrun

@@ -35,6 +35,7 @@ type Rule struct {
 	Options   Options      `json:"options,omitempty"`
 	// HasBindPassword is set if the rule has the secret option ldapbindpasswd.
 	HasBindPassword bool `json:"has_bind_password,omitempty"`
+	IsDirectOnly    bool `json:"direct_only,omitempty"`
 }
 
 // Options are a rule's options, by their names in pg_hba.conf.

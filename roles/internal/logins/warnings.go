@@ -45,7 +45,7 @@ func (p Policy) hasTwinFor(r Rule, address netip.Addr) bool {
 // explainBalancer returns why a rule's clients fare differently behind HAProxy, or "".
 func (p Policy) explainBalancer(r Rule, host runner.Peer) string {
 	ports := clientPorts(host, "haproxy")
-	if r.Type == local || len(ports) == 0 {
+	if r.Type == local || r.IsDirectOnly || len(ports) == 0 {
 		return ""
 	}
 	canConnect := r.Network.Contains(host.Address) || slices.ContainsFunc(ports[0].Networks, r.Network.Overlaps)

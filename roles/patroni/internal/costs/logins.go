@@ -2,31 +2,21 @@ package costs
 
 import (
 	"context"
-	"net/netip"
-	"slices"
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/change/cost"
+	"github.com/pgrun/pgrun/roles/internal/logins"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
-
-// session is a client's connection. One over a Unix socket has no address.
-type session struct {
-	Role     string     `json:"usename"`
-	Database string     `json:"datname"`
-	Address  netip.Addr `json:"client_addr"`
-	HasTLS   bool       `json:"ssl"`
-}
 
 const readSessions = `SELECT coalesce(pg_catalog.json_agg(s), '[]') FROM (SELECT usename, datname, client_addr, ssl
   FROM pg_catalog.pg_stat_activity a LEFT JOIN pg_catalog.pg_stat_ssl t ON a.pid OPERATOR(pg_catalog.=) t.pid
   WHERE backend_type OPERATOR(pg_catalog.=) 'client backend') s;
 `
 
-func (s server) listSessions(ctx context.Context) (sessions []session, err error) {
+func (s server) listSessions(ctx context.Context) (sessions []logins.Session, err error) {
 	err = s.db.Query(ctx, s, "postgres", readSessions, nil, &sessions)
 	return sessions, err
 }
@@ -110,53 +100,11 @@ func measureHBA(ctx context.Context, s server, wanted []string) error {
 	if err != nil {
 		return err
 	}
-	present := strings.Split(string(text), "\n")
-	refused := slices.DeleteFunc(sessions, func(c session) bool {
-		return !c.Address.IsValid() || !c.isRejectedBy(wanted) || c.isRejectedBy(present)
-	})
-	if len(refused) > 0 {
+	if count := logins.CountLockouts(sessions, strings.Split(string(text), "\n"), wanted); count > 0 {
 		s.Add(cost.Item{
 			Key: s.ChooseKey("", "postgres.hba"), Text: "pg_hba.conf keeps " + cost.Sessions + " from reconnecting",
-			Sessions: len(refused), IsEndless: true,
+			Sessions: count, IsEndless: true,
 		})
 	}
 	return nil
-}
-
-// isRejectedBy reports whether the lines of a pg_hba.conf certainly reject the session.
-func (c session) isRejectedBy(lines []string) bool {
-	const kind, databases, roles, network, method = 0, 1, 2, 3, 4
-	for _, line := range lines {
-		f := hbaField.FindAllString(line, -1)
-		if len(f) <= method {
-			continue
-		}
-		rejects := f[method] == "reject"
-		prefix, _ := netip.ParsePrefix(f[network]) // an invalid prefix contains nothing
-		if c.hasType(f[kind], !rejects) && (f[network] == "all" || prefix.Contains(c.Address)) &&
-			isListed(f[databases], c.Database, !rejects) && isListed(f[roles], c.Role, !rejects) {
-			return rejects
-		}
-	}
-	return true
-}
-
-var hbaField = regexp.MustCompile(`(?:"[^"]*"|\S)+`)
-
-func (c session) hasType(kind string, ifUnsure bool) bool {
-	switch kind {
-	case "hostssl", "hostnossl":
-		return c.HasTLS == (kind == "hostssl")
-	case "hostgssenc", "hostnogssenc":
-		return ifUnsure
-	}
-	return kind == "host"
-}
-
-// isListed returns ifUnsure for a group, a regular expression, sameuser and samerole.
-func isListed(list, name string, ifUnsure bool) bool {
-	return slices.ContainsFunc(strings.Split(strings.ReplaceAll(list, `"`, ""), ","), func(word string) bool {
-		isIndirect := strings.IndexAny(word, "+/") == 0 || word == "sameuser" || word == "samerole"
-		return word == "all" || word == name || isIndirect && ifUnsure
-	})
 }
