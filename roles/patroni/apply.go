@@ -236,6 +236,7 @@ func (r *Role) applyClusterWide(ctx context.Context, t *runner.Target, c rest.Cl
 	if err := refuseUnknownSettings(ctx, t, postgresSection(t.View)); err != nil {
 		return err
 	}
+	wanted.LeavesPrivate = !t.Check // until withdrawPrivateSettings
 	if err := wanted.Share(ctx, t); err != nil {
 		return err
 	}

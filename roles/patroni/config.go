@@ -137,6 +137,7 @@ type watchdogConfig struct {
 func buildLocalParameters(v *runner.View, machine postgres.Machine, socket string) map[string]string {
 	pg := postgresSection(v)
 	local := pg.Local(machine)
+	maps.Copy(local, listPrivateSettings(pg))
 	local["unix_socket_directories"] = socket
 	pinCommandSettings(local, pg, clusterSection(v).PostgresVersion, v.Host.Archive())
 	setServerTLS(local, v)

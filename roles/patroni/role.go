@@ -336,7 +336,8 @@ func (r *Role) Actions() []runner.Action {
 			r.isRebooting = true
 			return t.Ensure(ctx, work.WakeSelfWhileWaiting(t.View, work.Whole(t)))
 		}},
-		{Name: "verify", Do: inOrder(r.enableVerification, r.verifyMember, r.awaitOtherSite, region.WarnOfSilence)},
+		{Name: "verify", Do: inOrder(r.enableVerification, r.verifyMember, r.withdrawPrivateSettings,
+			sessions.ForgetPasswords, r.awaitOtherSite, region.WarnOfSilence)},
 		{Name: "admit", Wanted: hasArchive, Unanimous: true, Do: r.runAdmit},
 		{Name: runner.ActionComplete, Do: inOrder(r.runComplete, wakeArchiver, sortorder.Record, restore.MigrateClone)},
 		{Name: "slots", Do: inOrder(memberslot.Renew, r.announceReinit)},

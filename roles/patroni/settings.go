@@ -28,6 +28,12 @@ func (r *Role) dynamicConfig(pg *postgres.Role) settings.Map {
 	for name, value := range set {
 		parameters[name] = value
 	}
+	defaults, _ := new(postgres.Role).Settings()
+	for name := range listPrivateSettings(pg) {
+		if delete(parameters, name); defaults[name] != "" {
+			parameters[name] = defaults[name]
+		}
+	}
 	for _, name := range removed {
 		parameters[name] = nil
 	}
@@ -77,6 +83,9 @@ func (r *Role) sharedDigests(pg *postgres.Role) rest.Shared {
 	below, _ := parameters.(settings.Map)
 	each, _ := below["parameters"].(settings.Map)
 	delete(each, delayKey)
+	for name, value := range listPrivateSettings(pg) {
+		each[name] = value
+	}
 	delete(all, "postgresql")
 	delete(all, settings.RecordKey)
 	if len(r.Slots) > 0 {
@@ -195,6 +204,7 @@ func (r *Role) wantedSettings(ctx context.Context, o *runner.Observer) (settings
 	return settings.Wanted{
 		Settings: decided.dynamicConfig(postgresSection(o.View)).With(side), Slots: slotSettings(r.Slots).With(slots),
 		Unmanaged: r.Unmanaged, API: r.asMember().API(o.Host),
+		Private: member.SortedNames(listPrivateSettings(postgresSection(o.View))),
 	}, nil
 }
 

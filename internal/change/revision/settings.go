@@ -30,3 +30,8 @@ func ListSecretSettings(files *config.Files, role string, section *yaml.Node) (n
 
 // SettingMayHoldSecret reports whether a revision would withhold the value of a setting, wherever it came from.
 func SettingMayHoldSecret(name, value string) bool { return mayHoldSecret(".parameters."+name, value) }
+
+// IsPrivateSetting reports whether the value of a setting of PostgreSQL must stay out of etcd and out of pgrun logs.
+func IsPrivateSetting(name, value string) bool {
+	return value != "" && name != "password_encryption" && SettingMayHoldSecret(name, value)
+}

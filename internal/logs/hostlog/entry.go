@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/change/revision"
 )
 
 // Service names whose log an entry belongs to. What systemd logs about a unit belongs to that unit's service.
@@ -86,12 +87,20 @@ var (
 	passwordLiteral = regexp.MustCompile(
 		`(?is)(password\s+|\spassword\b)(?:e'(?:[^'\\]|\\.|'')*'?|(?:u&)?'(?:[^']|'')*'?|\$\w*\$.*)`)
 	passwordSetting = regexp.MustCompile(`(?i)(password\s*=\s*)(?:''.*?''|'[^']*'?|"[^"]*"?|[^\s'"&]+)`)
-	passwordInURL   = regexp.MustCompile(`(://[^\s/@:]*:)[^\s/@]+@`)
+	// PostgreSQL and Patroni log the values of a setting that a reload changes.
+	changedSetting = regexp.MustCompile(`(?s)(?:parameter "([\w.]+)" changed|Changed ([\w.]+)) (?:to|from) (.*)`)
+	passwordInURL  = regexp.MustCompile(`(://[^\s/@:]*:)[^\s/@]+@`)
 )
 
-// MaskPasswords hides what looks like a password.
+// MaskPasswords hides what looks like a password, and the values of settings that may hold a secret.
 func MaskPasswords(text string) string {
 	const mask = "${1}********"
+	if strings.Contains(text, "hanged ") {
+		found := changedSetting.FindStringSubmatch(text)
+		if found != nil && revision.IsPrivateSetting(found[1]+found[2], strings.Trim(found[3], `"`)) {
+			text = strings.TrimSuffix(text, found[3]) + "********"
+		}
+	}
 	if strings.Contains(strings.ToLower(text), "password") {
 		text = passwordSetting.ReplaceAllString(passwordLiteral.ReplaceAllString(text, mask), mask)
 	}

@@ -25,6 +25,10 @@ type Wanted struct {
 	API       rest.API // of this host, with the password
 	// TempLimit is what fits the leader's disk. Other members leave it 0.
 	TempLimit TempLimit
+	// Private names the parameters that the members have in their own configuration. With LeavesPrivate, what etcd has
+	// of them stays, for the members that have not got theirs yet.
+	Private       []string
+	LeavesPrivate bool
 }
 
 func (s Map) clone() Map {
@@ -210,12 +214,28 @@ func (s Map) unmanagedKeys(live map[string]any) [][]string {
 // mode uses it too, so that its prediction is accurate.
 func (w Wanted) targetSettings(live map[string]any) Map {
 	wanted := w.Settings.WithTempLimit(w.chooseTempLimit(live)).clone().withRemovals(live)
+	w.placePrivate(wanted, live)
 	for _, path := range wanted.unmanagedKeys(live) {
 		if w.Unmanaged == "remove" && !isProtected(path) {
 			wanted.markRemoved(path)
 		}
 	}
 	return wanted.KeepLostSlots(live)
+}
+
+func (w Wanted) placePrivate(wanted Map, live map[string]any) {
+	server, _ := wanted["postgresql"].(Map)
+	parameters, _ := server["parameters"].(Map)
+	liveServer, _ := live["postgresql"].(map[string]any)
+	liveParameters, _ := liveServer["parameters"].(map[string]any)
+	for _, name := range w.Private {
+		value, isLive := liveParameters[name]
+		if _, hasDefault := parameters[name]; isLive && w.LeavesPrivate {
+			parameters[name] = value
+		} else if isLive && !hasDefault {
+			parameters[name] = nil
+		}
+	}
 }
 
 // isProtected reports whether a setting must never be removed. Slots are protected because removing one would lose WAL.

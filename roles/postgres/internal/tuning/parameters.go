@@ -125,6 +125,8 @@ func Defaults() []Default {
 				"autovacuum_analyze_scale_factor = 0.05"}},
 		{"shows which statements take the time",
 			[]string{"track_io_timing = on", "shared_preload_libraries = pg_stat_statements"}},
+		{"otherwise the members of pg_monitor could read the password of an ALTER ROLE",
+			[]string{"pg_stat_statements.track_utility = off"}},
 	}, logDefaults()...)
 }
 
@@ -146,6 +148,7 @@ func logDefaults() []Default {
 				"log_temp_files = 10MB"}},
 		{"users notice a statement that takes a second; a vacuum that takes ten seconds is worth logging",
 			[]string{"log_min_duration_statement = 1s", "log_autovacuum_min_duration = 10s"}},
+		{"the values that are bound to a slow statement may be secret or personal", []string{"log_parameter_max_length = 0"}},
 	}
 }
 
