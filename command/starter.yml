@@ -23,7 +23,7 @@ all:
       ca_certificate: !file ca.crt
       ca_key: !file secrets/ca.key
       required: true                 # clients must use TLS; most drivers do so by themselves
-      members: true                  # only members get into etcd; it cannot be changed later
+      members: true                  # only members get into etcd
 
     # A secret is !env NAME, !file PATH or !command [pass, show, db/superuser].
     # `pgrun init` has generated those in secrets/.

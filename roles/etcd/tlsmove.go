@@ -63,7 +63,7 @@ func (m *member) refuseJoiningPlain(ctx context.Context, r modules.Reader, liste
 	refusal := runner.Refusing("%s cannot join etcd in the run that moves the cluster to TLS", m.me.Name).
 		Because("the running members could not connect to it")
 	if slices.ContainsFunc(listed, func(l api.Member) bool { return l.At(m.me.Peer) }) {
-		refusal.Next("remove its lost member: `pgrun remove-node.yml -t etcd -e host=%s`", naming.Handle(m.me.Name))
+		refusal = refusal.Next("remove its lost member: `pgrun remove-node.yml -t etcd -e host=%s`", naming.Handle(m.me.Name))
 	}
 	return refusal.Next("take %s out of the group etcd, and run `pgrun site.yml`", m.me.Name).
 		Next("then add it, and run `pgrun site.yml` again")

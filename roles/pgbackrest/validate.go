@@ -91,7 +91,7 @@ func (r *Role) validatePlacement(v *runner.View) {
 	switch {
 	case v.Size(group) > 0 && !certificates.On():
 		v.Problem("", "a backup host and the database hosts connect over TLS with the cluster's certificates: add the pki "+
-			"section (`pgrun init` creates a CA)")
+			"section (`pgrun init --ca` creates a CA)")
 	case v.Size(group) > 0 && !certificates.WillBeOwn():
 		v.Problem("", "the CA in pki.ca_certificate is an intermediate CA, so anyone with a certificate from its parent "+
 			"could impersonate %s, which has superuser access. Give the cluster its own root CA, such as a separate mount in "+

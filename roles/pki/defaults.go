@@ -2,7 +2,7 @@ package pki
 
 import (
 	"context"
-	"errors"
+	"strings"
 
 	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/fault"
@@ -84,14 +84,29 @@ func (r *Role) refuseUnmadeChoices(ctx context.Context, t *runner.Target) error 
 	if !r.On() {
 		return r.refuseWithoutCA(t.View)
 	}
-	return errors.Join(r.refuseOpenMembers(t.View), r.refuseOpenClients(t.View))
+	refusal := runner.Refusing("the inventory must say whether the cluster %s requires TLS", t.Cluster)
+	var risks []string
+	if step := r.adviseMembers(t.View); step != "" {
+		risks = append(risks, "without pki.members, "+openEtcd)
+		refusal = refusal.Next("%s", step).Next("or, to leave etcd open, set `pki: {members: false}`")
+	}
+	if r.Required == nil && !r.RequiresTLS() {
+		risks = append(risks, "without pki.required, queries and results may cross the network unencrypted")
+		refusal = refusal.
+			Next("to admit only clients with TLS, set `pki: {required: true}`; --check counts those that use none").
+			Next("or, to admit both kinds, set `pki: {required: false}`")
+	}
+	if len(risks) == 0 {
+		return nil
+	}
+	return override.Choice{Refusal: refusal.Because("%s", strings.Join(risks, "; "))}
 }
 
 func (r *Role) joinsRunningCluster(ctx context.Context, o *runner.Observer) bool {
 	if r.inherited != (inherited{}) || foreign.ReadTransport(ctx, o, o.Host) != foreign.NoTransport {
 		return true
 	}
-	return !r.Between() && len(listPlain(ctx, o, listAll(o.Peers(), "etcd", "patroni"))) > 0
+	return !r.Between() && isEtcdOpen(ctx, o, o.View)
 }
 
 func (r *Role) refuseWithoutCA(v *runner.View) error {
@@ -104,34 +119,21 @@ func (r *Role) refuseWithoutCA(v *runner.View) error {
 		Next("or, to run without TLS, add `pki: {members: false, required: false}`")}
 }
 
-func (r *Role) refuseOpenMembers(v *runner.View) error {
+// adviseMembers returns how the members get TLS, or "" if they have it or the inventory has chosen.
+func (r *Role) adviseMembers(v *runner.View) string {
+	const set = "set `pki: {members: true}`"
 	if r.Members != nil {
-		return nil
+		return ""
 	}
-	refusal := runner.Refusing("the members of %s would have no TLS between them, and pki.members is not set", v.Cluster).
-		Because(openEtcd)
 	switch others := listUnlike(v, false); {
 	case !r.Own():
-		refusal.Next("give the cluster a root CA of its own, and set `pki: {members: true}`: see docs/certificates.md")
+		return "give the cluster a root CA of its own (docs/certificates.md), and " + set
 	case len(others) > 0:
-		refusal.Next("put the pki section in a group that contains all hosts of the cluster, such as %s, and set "+
-			"`pki: {members: true}`", others[0].Name)
+		return "put the pki section in a group that also contains " + others[0].Name + ", and " + set
 	case !r.Between():
-		refusal.Next("to move the cluster to TLS while clients write, set `pki: {members: true}`")
-	default:
-		return nil
+		return "to move the members to TLS while clients write, " + set
 	}
-	return override.Choice{Refusal: refusal.Next("or, to leave etcd open, set `pki: {members: false}`")}
-}
-
-func (r *Role) refuseOpenClients(v *runner.View) error {
-	if r.Required != nil || r.RequiresTLS() {
-		return nil
-	}
-	refusal := runner.Refusing("the cluster %s may admit clients without TLS, and pki.required is not set", v.Cluster)
-	return override.Choice{Refusal: refusal.Because("their queries and results cross the network unencrypted").
-		Next("to admit only clients with TLS, set `pki: {required: true}`; --check counts those that would be locked out").
-		Next("or, to admit both, set `pki: {required: false}`")}
+	return ""
 }
 
 // findOpenEtcd reports an open etcd that the inventory has not asked for.

@@ -91,7 +91,7 @@ func hasPlainMembers(ctx context.Context, r modules.Reader, v *runner.View) bool
 	if transport := foreign.ReadTransport(ctx, r, v.Host); transport != foreign.NoTransport {
 		return transport == foreign.Plain
 	}
-	return len(listPlain(ctx, r, listOwnListeners(v))) > 0
+	return isEtcdOpen(ctx, r, v)
 }
 
 func finishAction() runner.Action {
@@ -117,7 +117,7 @@ func hasMoved(ctx context.Context, o *runner.Observer) bool {
 		return false
 	}
 	_, isCheck := modules.Now(o.Reader)
-	return isCheck || len(listPlain(ctx, o, listOwnListeners(o.View))) == 0
+	return isCheck || !isEtcdOpen(ctx, o, o.View)
 }
 
 func finishMove(ctx context.Context, t *runner.Target) error {

@@ -19,28 +19,29 @@ type listener struct {
 	path    string
 }
 
-// listListeners returns the listeners of the given roles that have TLS by the inventory.
-func listListeners(hosts []runner.Peer, roles ...string) []listener {
-	return slices.DeleteFunc(listAll(hosts, roles...), func(l listener) bool { return l.address.Scheme != "https" })
+// listListeners returns the listeners of the role that have TLS by the inventory.
+func listListeners(hosts []runner.Peer, role string) []listener {
+	return slices.DeleteFunc(listAll(hosts, role), func(l listener) bool { return l.address.Scheme != "https" })
 }
 
-func listAll(hosts []runner.Peer, roles ...string) (list []listener) {
-	paths := map[string]string{"etcd": "/version", "patroni": "/liveness"}
+func listAll(hosts []runner.Peer, role string) (list []listener) {
 	for _, p := range hosts {
-		for _, role := range roles {
-			// The packages that declare these types import this one.
-			told, _ := runner.Published[struct{ Client, REST runner.Address }](p, role)
-			for _, address := range []runner.Address{told.Client, told.REST} {
-				if address.IsValid() {
-					list = append(list, listener{address, paths[role]})
-				}
-			}
+		// The packages that declare these types import this one.
+		switch told, _ := runner.Published[struct{ Client, REST runner.Address }](p, role); {
+		case told.Client.IsValid():
+			list = append(list, listener{told.Client, "/version"})
+		case told.REST.IsValid():
+			list = append(list, listener{told.REST, "/liveness"})
 		}
 	}
 	return list
 }
 
-func listOwnListeners(v *runner.View) []listener { return listListeners(v.Peers(), "etcd", "patroni") }
+// isEtcdOpen reports whether any member of etcd responds without TLS. It is the last to stop doing so, and unlike
+// Patroni it logs no traceback for such a request.
+func isEtcdOpen(ctx context.Context, r modules.Reader, v *runner.View) bool {
+	return len(listPlain(ctx, r, listAll(v.Peers(), "etcd"))) > 0
+}
 
 // listPlain returns the listeners that respond without TLS.
 func listPlain(ctx context.Context, r modules.Reader, all []listener) []listener {

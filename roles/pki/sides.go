@@ -2,6 +2,7 @@ package pki
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/pgrun/pgrun/modules"
@@ -54,9 +55,9 @@ func partnerRecordStep(v *runner.View) modules.Module {
 			return file.Check(ctx, r)
 		}
 		// Where the inventory omits pki.members, only a response shows what the cluster has.
-		isOpen := members[0].Before != nil
-		if len(listPlain(ctx, r, listeners)) > 0 ||
-			isOpen && len(listSecure(ctx, r, listeners, modules.TLS{Authority: FolderOf(v).Sides()})) == 0 {
+		secure := listSecure(ctx, r, listeners, modules.TLS{Authority: FolderOf(v).Sides()})
+		others := slices.DeleteFunc(listeners, func(l listener) bool { return slices.Contains(secure, l) })
+		if members[0].Before != nil && len(secure) == 0 || len(listPlain(ctx, r, others)) > 0 {
 			return nil, nil
 		}
 		return file.Check(ctx, r)

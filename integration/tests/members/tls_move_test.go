@@ -150,9 +150,9 @@ func moveWithKills(t *testing.T, config lab.Config) {
 		failover bool
 	}{
 		{"moving-to-tls ends", false}, {"etcd.yml ends", false}, {"config.yml ends", true}, {"haproxy.cfg ends", false},
-		{"restart etcd.service ends", true}, {"restart Patroni, without PostgreSQL ends", true},
+		{"restart of etcd.service ends", true}, {"restart Patroni, without PostgreSQL ends", true},
 		{"peer URLs of etcd member", true}, {"etcd requires TLS, etcd: file /etc/etcd/etcd.yml ends", false},
-		{"etcd requires TLS, etcd: restart etcd.service ends", true}, {"only TLS, every host: ", true},
+		{"etcd requires TLS, etcd: restart of etcd.service ends", true}, {"only TLS, every host: ", true},
 	} {
 		killer := harness.Killer{Hit: map[string]bool{}, Only: point.step}
 		r, at := killer.Run(t, true, "site.yml", "-i", c.Inventory())
@@ -207,7 +207,7 @@ func TestMoveToTLSWithStandby(t *testing.T) {
 	c.Site(t).Want(t, 0)
 	c.Site(t).WantUnchanged(t, len(c.Hosts))
 	c.RewriteInventory(t, "members: false", "members: true")
-	for _, point := range []string{"restart etcd.service ends", "restart Patroni, without PostgreSQL ends", "peer URLs"} {
+	for _, point := range []string{"restart of etcd.service ends", "restart Patroni, without PostgreSQL ends", "peer URLs"} {
 		killer := harness.Killer{Hit: map[string]bool{}, Only: point}
 		if r, at := killer.Run(t, true, "site.yml", "-i", c.Inventory()); at == "" {
 			t.Fatalf("the run exited with %d before %q\n%s", r.Code, point, harness.Tail(r.Stdout, 3000))

@@ -1,0 +1,2 @@
+// Package security tests what strangers can read and do, and who can log in.
+package security
