@@ -21,7 +21,7 @@ all:
       hba:
         - type: hostssl
           user: directory
-          address: 0.0.0.0/0
+          address: 10.0.0.0/8
           method: ldap
           options: {ldapserver: localhost, ldaptls: "1", ldapbasedn: dc=test, ldapbinddn: cn=pg, ldapbindpasswd: !file secrets/ldap}
       roles:
