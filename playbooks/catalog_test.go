@@ -41,6 +41,7 @@ func builtInCatalog() Catalog {
 		{Name: "postgres", Group: "postgres", Actions: []CatalogAction{{Name: "check"}}},
 		{Name: "patroni", Group: "postgres", Actions: []CatalogAction{
 			all("locales"), all("rotatable"), all("complete"), all("slots"),
+			one("enable-tls"), one("require-tls"), one("finish-tls"),
 			all("check"), all("ready"), all("healthy"), all("recovered"), all("open-drill"), one("drill"), all("close-drill"), all("verify"), all("admit"), all("download"), {Name: "restart", OneByOne: true, Takes: []string{"force", "since"}},
 			{Name: "failover-check", Takes: []string{"from", "to", "force"}},
 			{Name: "failover", Takes: []string{"from", "to", "force"}},

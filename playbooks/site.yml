@@ -56,7 +56,7 @@
   roles: [{action: restart}]
 
 # A running cluster that gets pki.members moves to TLS in these three phases.
-- name: Patroni uses TLS # title: move Patroni to TLS
+- name: Patroni uses TLS # title: switch Patroni to TLS
   hosts: all
   roles: [{action: enable-tls}]
 

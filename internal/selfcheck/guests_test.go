@@ -39,7 +39,7 @@ func TestGuestsAreChecked(t *testing.T) {
 		{"guest_of: backup1", "guest_of: stock-backup1", "site.yml", "", "in the same cluster (stock)"},
 		{"guest_of: backup1", "guest_of: db1", "site.yml", "", "db1 must be a dedicated backup host"},
 		{"etcd: {hosts: {", "etcd: {hosts: {stock-backup1: {}, ", "site.yml", "", "only for a dedicated backup host"},
-		{", members: true", "", "site.yml", "stock", "needs pki.members"},
+		{", members: true", ", members: false", "site.yml", "stock", "needs pki.members"},
 		{"10.0.0.31, cluster", "10.0.0.32, cluster", "site.yml", "", "they are the same machine"},
 		{"port: 8433, ", "", "site.yml", "", "8432 is the port of pgBackRest on backup1"},
 		{"port: 8433, ", "", "site.yml", "orders", "8432 is the port"}, // the owner would close the port that the guest uses

@@ -43,11 +43,38 @@ func inventoryWithCA(certificate, key string) roletest.Cluster {
 func TestConfigurationWithTLS(t *testing.T) {
 	c := tlsInventory(t)
 	view, _ := c.View(t, "db1", Name)
-	change, err := newMember(c.Role(t, "db1", Name).(*Role), view).configFile(bootstrap{}).Check(t.Context(), fake.New())
+	change, err := newMember(c.Role(t, "db1", Name).(*Role), view).configFile(bootstrap{}, plainPorts{}).Check(t.Context(), fake.New())
 	if err != nil {
 		t.Fatal(err)
 	}
 	roletest.Golden(t, "members", string(change.After))
+}
+
+// A member keeps its ports without TLS until the move closes them, whatever else a run changes.
+func TestPortsDuringAMoveToTLS(t *testing.T) {
+	c := tlsInventory(t)
+	view, _ := c.View(t, "db1", Name)
+	m, h := newMember(c.Role(t, "db1", Name).(*Role), view), fake.New()
+	h.Put(configPath, "advertise-client-urls: http://10.0.0.1:2379\ninitial-advertise-peer-urls: http://10.0.0.1:2380\n")
+	for range 2 {
+		plain, err := m.readPlainPorts(t.Context(), h)
+		if err != nil {
+			t.Fatal(err)
+		}
+		change, err := m.configFile(bootstrap{}, plain).Check(t.Context(), fake.New())
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, line := range []string{
+			"listen-peer-urls: http://10.0.0.1:2380", "advertise-client-urls: http://10.0.0.1:2379,https://10.0.0.1:2379",
+			"peer-transport-security:",
+		} {
+			if !strings.Contains(string(change.After), "\n"+line+"\n") {
+				t.Errorf("no line %q in\n%s", line, change.After)
+			}
+		}
+		h.Put(configPath, string(change.After))
+	}
 }
 
 // The certificates are there before etcd starts, and a second run changes nothing.
@@ -83,7 +110,7 @@ func TestMembersWithTLS(t *testing.T) {
 	}
 }
 
-// A member with data cannot switch between TLS and plain text.
+// A member with data cannot give up TLS.
 func TestTransportOfAnExistingMemberStays(t *testing.T) {
 	plain := newInventory("")
 	for name, x := range map[string]struct {
@@ -92,7 +119,7 @@ func TestTransportOfAnExistingMemberStays(t *testing.T) {
 		data   bool
 		want   string
 	}{
-		"plain text, and TLS is wanted":  {tlsInventory(t), "http", true, "leave pki.members out"},
+		"plain text, and TLS is wanted":  {tlsInventory(t), "http", true, ""},
 		"TLS, and plain text is wanted":  {plain, "https", true, "set pki.members to true"},
 		"plain text stays":               {plain, "http", true, ""},
 		"without data":                   {tlsInventory(t), "http", false, ""},

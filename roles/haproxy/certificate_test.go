@@ -21,7 +21,7 @@ func withCA(t *testing.T, c roletest.Cluster) roletest.Cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.Hosts[0].Sections["pki"] = fmt.Sprintf("{ca_certificate: %q, ca_key: %q}", certificate, key)
+	c.Hosts[0].Sections["pki"] = fmt.Sprintf("{ca_certificate: %q, ca_key: %q, members: false}", certificate, key)
 	return c
 }
 

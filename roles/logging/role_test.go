@@ -49,7 +49,7 @@ func newCA(t *testing.T) (section, certificate string) {
 		t.Fatal(err)
 	}
 	certificate = strconv.Quote(string(text))
-	return "{ca_certificate: " + certificate + ", ca_key: " + strconv.Quote(string(key)) + "}", certificate
+	return "{ca_certificate: " + certificate + ", ca_key: " + strconv.Quote(string(key)) + ", members: false}", certificate
 }
 
 const logs = "/var/log/postgresql/*.json"

@@ -199,6 +199,8 @@ func (m *machine) psql(c modules.Command) (string, error) {
 		return `{"sessions":12,"oldest":{"user":"app","application":"batch","state":"active","seconds":640}}`, nil
 	case strings.Contains(script, "lower(name)"), strings.Contains(script, "FROM pg_catalog.pg_settings"):
 		return "[]", nil
+	case strings.Contains(script, "pg_stat_statements.track_utility'\n"):
+		return `""`, nil
 	case strings.Contains(script, "extname OPERATOR(pg_catalog.=) 'pg_stat_statements'"):
 		return "true", nil
 	case strings.Contains(script, "FROM pg_catalog.pg_extension"):

@@ -3,9 +3,7 @@ package pgbouncer
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"strings"
 
@@ -50,6 +48,9 @@ func (r *Role) listUsers() []User {
 }
 
 func (r *Role) defaultMode() string {
+	if r.keepsTransactionMode {
+		return transactionMode
+	}
 	if r.PoolMode == nil {
 		return sessionMode
 	}
@@ -97,20 +98,31 @@ var transactionLine = regexp.MustCompile(`(?m)^pool_mode = transaction$`)
 // refuseUnnamedMode refuses to choose for a pooler in transaction mode. That mode may give a client another's settings,
 // and in session mode its clients may not fit into max_connections.
 func (r *Role) refuseUnnamedMode(ctx context.Context, t *runner.Target) error {
-	if r.PoolMode != nil {
-		return nil
-	}
-	text, err := t.ReadFile(ctx, configPath, modules.MaxFile)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	if !transactionLine.Match(text) {
+	if r.PoolMode != nil || !runsInTransactionMode(ctx, t) {
 		return nil
 	}
 	return override.Choice{Refusal: runner.Refusing("PgBouncer runs in transaction mode, but the inventory names no mode").
 		Because("in that mode a SET passes to other clients, so the default is now session mode").
 		Next("to give each client a session of its own, within max_connections, set `pgbouncer: {pool_mode: session}`").
 		Next("or, to keep the present behavior, set `pgbouncer: {pool_mode: transaction}`")}
+}
+
+func runsInTransactionMode(ctx context.Context, r modules.Reader) bool {
+	text, _ := r.ReadFile(ctx, configPath, modules.MaxFile) // Apply reports a file that cannot be read
+	return transactionLine.Match(text)
+}
+
+// WithFormerDefaults implements runner.Inheritor. No other host depends on the mode.
+func (*Role) WithFormerDefaults() runner.Role { return nil }
+
+// Inherit implements runner.Inheritor: a running pooler keeps its mode until the inventory names one.
+func (r *Role) Inherit(ctx context.Context, h modules.Reader, v *runner.View) (runner.Role, bool) {
+	if r.PoolMode != nil || !v.Host.In("poolers") || !runsInTransactionMode(ctx, h) {
+		return r, false
+	}
+	own := *r
+	own.keepsTransactionMode = true
+	return &own, false
 }
 
 // resolveAlias returns the database that a name on PgBouncer's console leads to.

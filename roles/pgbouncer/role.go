@@ -79,6 +79,8 @@ type Role struct {
 	// so are settings for addresses, files, logins, ciphers and pool sizes. Changing listen_backlog, pkt_buf or
 	// track_extra_parameters needs a restart.
 	Parameters *Parameters `yaml:"parameters"`
+
+	keepsTransactionMode bool // see Inherit
 }
 
 // New returns the role with its default settings.

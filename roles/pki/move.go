@@ -55,7 +55,7 @@ func IsMoving(ctx context.Context, r modules.Reader, v *runner.View) bool {
 	// Tags may have left out the step that writes the record.
 	dir := FolderOf(v)
 	return exists(ctx, r, dir.moveRecord()) ||
-		!exists(ctx, r, dir.Certificate(pgrunPurpose)) && foreign.ReadTransport(ctx, r, v.Host) == foreign.Plain
+		!exists(ctx, r, dir.Certificate(pgrunPurpose)) && foreign.ReadTransport(ctx, r, v.Host).HasPlain()
 }
 
 // MayAdvance reports whether a move is under way, and this run has prepared all who would notice its next step.
@@ -89,7 +89,7 @@ func (r *Role) beginMove(ctx context.Context, t *runner.Target) error {
 // hasPlainMembers asks the members only if this host's own files do not tell.
 func hasPlainMembers(ctx context.Context, r modules.Reader, v *runner.View) bool {
 	if transport := foreign.ReadTransport(ctx, r, v.Host); transport != foreign.NoTransport {
-		return transport == foreign.Plain
+		return transport.HasPlain()
 	}
 	return isEtcdOpen(ctx, r, v)
 }

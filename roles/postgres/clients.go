@@ -61,8 +61,7 @@ func (r *Role) validateLogins(v *runner.View) {
 	if r.ClientCA != "" && !isCertificateBundle(string(r.ClientCA)) {
 		v.Problem("client_ca", "must be certificates in PEM and nothing else, as in `client_ca: !file clients.crt`")
 	}
-	if ca := runner.Section[*pki.Role](v); ca.Between() &&
-		strings.Contains(string(r.ClientCA), strings.TrimSpace(string(ca.CACertificate))) {
+	if r.ClientCA != "" && r.trustsClusterCA(runner.Section[*pki.Role](v)) {
 		v.Warning("client_ca", "has the cluster's own CA, whose client certificates also open etcd: give the clients "+
 			"certificates from another CA, and then replace the cluster's")
 	}
@@ -77,6 +76,10 @@ func (r *Role) validateLogins(v *runner.View) {
 		}
 	}
 	policy.WarnOfPorts(v)
+}
+
+func (r *Role) trustsClusterCA(ca *pki.Role) bool {
+	return ca.Between() && strings.Contains(string(r.ClientCA), strings.TrimSpace(string(ca.CACertificate)))
 }
 
 // explainMissingTLS returns what a rule of type hostssl lacks, or "".

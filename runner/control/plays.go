@@ -141,7 +141,7 @@ func (r *run) runPart(ctx context.Context, play playbooks.Play, p playPart, host
 		return
 	}
 	r.forEachOwnersFirst(r.activeLinks(hosts), func(l *link) {
-		err := r.dispatchWithSource(ctx, l, play, p.buildRequest(play))
+		err := r.dispatchWithSource(ctx, l, play, p.buildRequest(play, r.plan.hasScope(runner.AllHosts|runner.OneCluster)))
 		var reported *workerFailure
 		switch {
 		case err == nil:
@@ -156,13 +156,14 @@ func (r *run) runPart(ctx context.Context, play playbooks.Play, p playPart, host
 }
 
 // buildRequest returns the worker request for a part of a play that runs on all hosts in parallel.
-func (p playPart) buildRequest(play playbooks.Play) wire.Request {
+// endsProcedure is set if the playbook has one, such as a switchover of regions, that a refusal would leave half done.
+func (p playPart) buildRequest(play playbooks.Play, endsProcedure bool) wire.Request {
 	if p.action == nil {
 		return wire.Request{Apply: &wire.Apply{Roles: p.roles}}
 	}
 	turn := *p.action
 	turn.HoldsRisks = p.last && (p.unanimous || play.AnyErrorsFatal) // a refusal ends the run in any case
-	turn.HoldsChoices = p.unanimous
+	turn.HoldsChoices, turn.WaivesChoices = p.unanimous, endsProcedure
 	return wire.Request{Turn: &turn}
 }
 

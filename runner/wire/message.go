@@ -171,6 +171,8 @@ type Action struct {
 	HoldsRisks bool `json:"holds_risks,omitempty"`
 	// HoldsChoices is set if the controller reports an override.Choice, after the other checks have run.
 	HoldsChoices bool `json:"holds_choices,omitempty"`
+	// WaivesChoices is set if an override.Choice is only a warning, because the checks follow a procedure.
+	WaivesChoices bool `json:"waives_choices,omitempty"`
 	// Costs, in Request.Turn, takes the place of a role's action.
 	Costs *cost.Query `json:"costs,omitempty"`
 }

@@ -224,7 +224,13 @@ func (s *session) failAction(ctx context.Context, a wire.Action, err error) wire
 	if risks := override.FindSole(engine.Cause(ctx, err)); risks != nil && a.HoldsRisks {
 		return wire.Done{Failure: s.engine.Failure(risks.WithoutOffer()), Overrides: risks.Options}
 	}
-	if _, isChoice := errors.AsType[override.Choice](engine.Cause(ctx, err)); isChoice && a.HoldsChoices {
+	_, isChoice := errors.AsType[override.Choice](engine.Cause(ctx, err))
+	if isChoice && a.WaivesChoices {
+		s.engine.Tell(runner.Event{Event: runner.EventWarning, Role: a.Role, Action: a.Name,
+			Why: "the next site.yml will be refused: " + err.Error()})
+		return wire.Done{}
+	}
+	if isChoice && a.HoldsChoices {
 		return wire.Done{Failure: s.engine.Failure(err), IsChoice: true}
 	}
 	return wire.Done{Failure: s.engine.Fail(ctx, a.Role, a.Name, a.Name, err)}

@@ -111,6 +111,9 @@ func TestRestoreRevivesNoLogin(t *testing.T) {
 		t.Error("admin lacks its former rights, although they were asked for")
 	}
 
+	moment = time.Now()
+	harness.SQL(t, db, "CREATE TABLE later ()")
+	c.AwaitArchived(t, harness.SwitchWAL(t, db))
 	harness.Exec(t, db, "systemctl", "stop", "patroni")
 	restore("-e", "host=db1").WantMentions(t, "no server could tell their present passwords")
 	c.Site(t).Want(t, 0)

@@ -16,25 +16,31 @@ type Transport int
 const (
 	NoTransport Transport = iota
 	Plain
-	TLS // also from the first step of a move to TLS
+	Both // during a move to TLS
+	TLS
 )
+
+// HasPlain reports whether the host still expects members without TLS.
+func (t Transport) HasPlain() bool { return t == Plain || t == Both }
 
 // ReadTransport reads the transport from the configuration files that pgrun has written.
 func ReadTransport(ctx context.Context, r modules.Reader, p runner.Peer) Transport {
 	if p.Guest() {
 		return NoTransport
 	}
-	for _, service := range []struct{ group, file, signOfTLS string }{
-		{"etcd", "/etc/etcd/etcd.yml", "/etc/ssl/pgrun/etcd.crt"},
-		{"postgres", "/etc/patroni/config.yml", "/etc/ssl/pgrun/patroni.crt"},
-		{"balancers", "/etc/haproxy/haproxy.cfg", " verifyhost "},
+	for _, service := range []struct{ group, file, signOfTLS, signOfMove string }{
+		{"etcd", "/etc/etcd/etcd.yml", "/etc/ssl/pgrun/etcd.crt", "\nadvertise-client-urls: http:"},
+		{"postgres", "/etc/patroni/config.yml", "/etc/ssl/pgrun/patroni.crt", " protocol: http\n"},
+		{"balancers", "/etc/haproxy/haproxy.cfg", " verifyhost ", "\nlisten rest-"},
 	} {
 		switch text := (host{r}).read(ctx, service.file); {
 		case !p.In(service.group) || !strings.HasPrefix(text, "# Written by pgrun"):
-		case strings.Contains(text, service.signOfTLS):
-			return TLS
-		default:
+		case !strings.Contains(text, service.signOfTLS):
 			return Plain
+		case strings.Contains(text, service.signOfMove):
+			return Both
+		default:
+			return TLS
 		}
 	}
 	return NoTransport
@@ -48,12 +54,12 @@ func RefuseOtherTransport(ctx context.Context, r modules.Reader, p runner.Peer) 
 	}
 	// The certificate alone may be lost, or left over.
 	switch transport := ReadTransport(ctx, r, p); {
-	case isWanted && transport == Plain:
+	case isWanted && transport.HasPlain():
 		return runner.Refusing("pki.members is true, but the cluster runs without TLS between its members").
 			Because("the change has not been applied yet").
 			Next("to move the cluster to TLS, run `pgrun site.yml`").
 			Next("or set pki.members back to false")
-	case !isWanted && transport == TLS:
+	case !isWanted && (transport == Both || transport == TLS):
 		return runner.Refusing("pki.members is false, but the cluster uses TLS between its members").
 			Because("with this inventory pgrun cannot query etcd and Patroni, which may well be healthy").
 			Next("set pki.members back to true, then run `pgrun status`")

@@ -142,7 +142,11 @@
   title: etcd requires TLS
   inventory: "pki: {members: true}"
   advice: site.yml moves a running cluster to TLS while clients write (docs/certificates.md#move-a-running-cluster-to-tls)
-- {id: pgbouncer-advisories, source: pgrun, groups: [poolers], title: PgBouncer has the fixes of known advisories}
+- id: pgbouncer-advisories
+  source: pgrun
+  groups: [poolers]
+  title: PgBouncer has the fixes of known advisories
+  advice: upgrade PgBouncer with `pgrun rolling-upgrade.yml`
 - {id: backups, source: pgrun, groups: [backup], title: each repository has a recent backup, inventory: *backups, advice: *repository}
 - id: restore-test
   source: pgrun

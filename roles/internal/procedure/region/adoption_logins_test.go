@@ -44,12 +44,12 @@ func TestRolesWithoutAPasswordAreNamedAndNeedNoConsent(t *testing.T) {
 func TestClientsWithoutTLSAreNamed(t *testing.T) {
 	a := newAdopter(t)
 	delete(a.given, "checkpoint")
-	a.pki, a.plain.Roles = "ca_certificate: x", []string{"shop"}
+	a.pki, a.plain.Roles = "ca_certificate: x, members: false, required: false", []string{"shop"}
 	_, err := a.runStep(t, (*job).checkAdoptionReady)
 	if wantRefusal(t, err, "is still running"); strings.Contains(err.Error(), "TLS") {
 		t.Errorf("TLS is not required: %v", err)
 	}
-	a.pki += ", required: true"
+	a.pki = "ca_certificate: x, members: false, required: true"
 	withMD5(a)
 	for want, clients := range map[string]plainClients{
 		"without TLS: shop. ": a.plain, "GRANT pg_read_all_stats TO replicator;": {IsHidden: true},

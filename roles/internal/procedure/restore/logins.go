@@ -42,29 +42,35 @@ const readRoles = `SELECT pg_catalog.json_build_object(
 const carryRoles = `SET log_statement = 'none';
 SET log_min_duration_statement = -1;
 SET log_min_error_statement = 'panic';
-SET search_path = pg_catalog, pg_temp;
-BEGIN;
-CREATE TEMPORARY TABLE today AS SELECT * FROM json_populate_recordset(NULL::pg_authid, :'roles');
-CREATE TEMPORARY TABLE revoked AS SELECT r.rolname AS parent, m.rolname AS child, grantor
-  FROM pg_auth_members g JOIN pg_authid r ON r.oid = roleid JOIN pg_authid m ON m.oid = member
-  WHERE r.rolname IN (SELECT rolname FROM today) AND m.rolname IN (SELECT rolname FROM today)
-    AND NOT EXISTS (SELECT FROM json_to_recordset(:'memberships') t(parent name, child name)
-      WHERE t.parent = r.rolname AND t.child = m.rolname);
 SET client_min_messages = error;
-SELECT format('REVOKE %I FROM %I %s CASCADE', parent, child, CASE WHEN current_setting('server_version_num')::int >= 160000
-  THEN 'GRANTED BY ' || grantor::regrole END) FROM revoked \gexec
-WITH changed AS (UPDATE pg_authid a
-  SET (rolpassword, rolcanlogin, rolvaliduntil, rolconnlimit, rolsuper, rolinherit, rolcreaterole, rolcreatedb,
-    rolreplication, rolbypassrls) = (t.rolpassword, t.rolcanlogin, t.rolvaliduntil, t.rolconnlimit, t.rolsuper,
-    t.rolinherit, t.rolcreaterole, t.rolcreatedb, t.rolreplication, t.rolbypassrls)
-  FROM today t WHERE t.rolname = a.rolname AND a.oid >= 16384 AND to_jsonb(a) - 'oid' <> to_jsonb(t) - 'oid'
+BEGIN;
+CREATE TABLE pg_temp.today AS SELECT r.rolname, r.rolpassword, r.rolcanlogin, r.rolvaliduntil, r.rolconnlimit, r.rolsuper,
+    r.rolinherit, r.rolcreaterole, r.rolcreatedb, r.rolreplication, r.rolbypassrls
+  FROM pg_catalog.json_populate_recordset(NULL::pg_catalog.pg_authid, :'roles') r;
+CREATE TABLE pg_temp.revoked AS SELECT parent, child, grantor FROM (
+  SELECT pg_catalog.pg_get_userbyid(roleid) AS parent, pg_catalog.pg_get_userbyid(member) AS child, grantor
+  FROM pg_catalog.pg_auth_members) g
+  WHERE EXISTS (SELECT FROM pg_temp.today WHERE rolname OPERATOR(pg_catalog.=) parent)
+    AND EXISTS (SELECT FROM pg_temp.today WHERE rolname OPERATOR(pg_catalog.=) child)
+    AND NOT EXISTS (SELECT FROM pg_catalog.json_to_recordset(:'memberships') AS (parent pg_catalog.name, child pg_catalog.name)
+      WHERE parent OPERATOR(pg_catalog.=) g.parent AND child OPERATOR(pg_catalog.=) g.child);
+SELECT pg_catalog.format(CASE WHEN :SERVER_VERSION_NUM OPERATOR(pg_catalog.<) 160000 THEN 'REVOKE %I FROM %I'
+  ELSE 'REVOKE %I FROM %I GRANTED BY %I CASCADE' END, parent, child, pg_catalog.pg_get_userbyid(grantor))
+  FROM pg_temp.revoked \gexec
+WITH changed AS (UPDATE pg_catalog.pg_authid a
+  SET rolpassword = t.rolpassword, rolcanlogin = t.rolcanlogin, rolvaliduntil = t.rolvaliduntil,
+    rolconnlimit = t.rolconnlimit, rolsuper = t.rolsuper, rolinherit = t.rolinherit, rolcreaterole = t.rolcreaterole,
+    rolcreatedb = t.rolcreatedb, rolreplication = t.rolreplication, rolbypassrls = t.rolbypassrls
+  FROM pg_temp.today t WHERE t.rolname OPERATOR(pg_catalog.=) a.rolname AND a.oid OPERATOR(pg_catalog.>=) 16384
+    AND NOT pg_catalog.to_jsonb(a) OPERATOR(pg_catalog.@>) pg_catalog.to_jsonb(t)
   RETURNING a.rolname
-), locked AS (UPDATE pg_authid
+), locked AS (UPDATE pg_catalog.pg_authid a
   SET rolcanlogin = false
-  WHERE oid >= 16384 AND rolcanlogin AND rolname NOT IN (SELECT rolname FROM today)
-    AND rolname NOT IN (SELECT json_array_elements_text(:'own')) RETURNING rolname)
-SELECT json_build_object('changed', ARRAY(SELECT rolname FROM changed UNION SELECT child FROM revoked ORDER BY 1),
-  'locked', ARRAY(SELECT rolname FROM locked ORDER BY 1));
+  WHERE oid OPERATOR(pg_catalog.>=) 16384 AND rolcanlogin AND NOT :'own'::pg_catalog.jsonb OPERATOR(pg_catalog.?) rolname
+    AND NOT EXISTS (SELECT FROM pg_temp.today t WHERE t.rolname OPERATOR(pg_catalog.=) a.rolname)
+  RETURNING rolname)
+SELECT pg_catalog.json_build_object('locked', ARRAY(SELECT rolname FROM locked ORDER BY 1),
+  'changed', ARRAY(SELECT rolname FROM changed UNION SELECT child FROM pg_temp.revoked ORDER BY 1));
 COMMIT;
 `
 

@@ -32,7 +32,7 @@ func ForgetPasswords(ctx context.Context, t *runner.Target) error {
 	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		var schema string
 		if err := server.Query(ctx, r, "postgres", readStatementsSchema, nil, &schema); err != nil || schema == "" {
-			return nil, err
+			return nil, nil // the member may be restarting; the next run looks again
 		}
 		count, values := 0, map[string]string{"schema": schema}
 		err := server.Query(ctx, r, "postgres", "SELECT pg_catalog.count(*)"+withPasswords, values, &count)
