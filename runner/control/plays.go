@@ -140,8 +140,9 @@ func (r *run) runPart(ctx context.Context, play playbooks.Play, p playPart, host
 		r.runRolling(ctx, play, p, hosts)
 		return
 	}
+	endsProcedure := r.plan.hasScope(runner.AllHosts | runner.OneCluster)
 	r.forEachOwnersFirst(r.activeLinks(hosts), func(l *link) {
-		err := r.dispatchWithSource(ctx, l, play, p.buildRequest(play, r.plan.hasScope(runner.AllHosts|runner.OneCluster)))
+		err := r.dispatchWithSource(ctx, l, play, p.buildRequest(play, endsProcedure))
 		var reported *workerFailure
 		switch {
 		case err == nil:

@@ -200,7 +200,15 @@ func TestMoveToTLSWithStandby(t *testing.T) {
 		Replace(string(harness.ReadFile(t, harness.Testdata(t, "pair.yml"))))
 	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), text))
 	c.Site(t).Want(t, 0)
-	source, standby := c.Host("db1"), c.Host("db2")
+	// While the inventory has not chosen, site.yml is refused, but not as the end of a switchover.
+	c.RewriteInventory(t, "ca.key, members: false}", "ca.key }")
+	c.Site(t).Want(t, harness.ExitRefused)
+	switchRegion := func(to string) harness.Result {
+		return harness.Run(t, "region-switchover.yml", "-i", c.Inventory(), "-e", "to="+to, "-e", "consent="+to).Want(t, 0)
+	}
+	switchRegion("spare").WantMentions(t, "the next site.yml will be refused")
+	c.RewriteInventory(t, "ca.key }", "ca.key, members: false}")
+	source, standby := c.Host("db2"), c.Host("db1")
 	harness.SQL(t, source, "CREATE TABLE steps (name text)")
 
 	c.RewriteInventory(t, "spare/secrets/ca.key, members: false", "spare/secrets/ca.key, members: true")
@@ -221,7 +229,7 @@ func TestMoveToTLSWithStandby(t *testing.T) {
 	for _, h := range c.Hosts {
 		harness.Exec(t, h, "test", "-e", "/etc/ssl/pgrun/partner-uses-tls")
 	}
-	harness.Run(t, "region-switchover.yml", "-i", c.Inventory(), "-e", "to=spare", "-e", "consent=spare").Want(t, 0)
+	switchRegion("orders")
 	harness.SQL(t, standby, "INSERT INTO steps VALUES ('switched')")
 	harness.AwaitAnswer(t, source, "postgres", "SELECT count(*) FROM steps", "4")
 }
