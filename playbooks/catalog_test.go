@@ -29,7 +29,7 @@ func builtInCatalog() Catalog {
 			{Name: "undo", Takes: []string{"without"}},
 			{Name: "copy", Takes: []string{"time", "latest", "xid", "lsn", "name", "set", "timeline", "end"}},
 			{Name: "restorable",
-				Takes: []string{"time", "latest", "xid", "lsn", "name", "set", "timeline", "host", "keep", "replicas",
+				Takes: []string{"time", "latest", "xid", "lsn", "name", "set", "timeline", "host", "keep", "roles", "replicas",
 					"ignore", "consent"}},
 			all("check-restored"), all("end-recovery"),
 			all("prepare"), one("halt"), all("restore"), all("follow"), all("finish"), all("complete"), all("lead-again"), all("rejoin"), all("forget-restore"),

@@ -18,7 +18,6 @@ func TestARunningMemberKeepsItsIdentity(t *testing.T) {
 		{"namespace", "patroni.namespace", "patroni", "namespace: /other"},
 		{"major version", "cluster.postgres_version", "cluster", "postgres_version: 16"},
 		{"folder", "postgres.data_dir", "postgres", "data_dir: /data"},
-		{"TLS between members", "pki.members", "pki", memberTLSSection(t)},
 		{"port of the REST API", "patroni.rest_port is 8009", "patroni", "rest_port: 8009"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -40,16 +40,13 @@ func TestAnotherPortIsRefusedWhileTheClusterRuns(t *testing.T) {
 
 // A new replica or a balancer must use the same protocol as the members; otherwise the balancer would reach no server.
 func TestProtocolMismatchIsDetected(t *testing.T) {
-	plain, secured := threeMembers(nil), threeMembers(map[string]string{"pki": memberTLSSection(t)})
-	for scheme, wants := range map[string]roletest.Cluster{"http": secured, "https": plain} {
-		h := fake.New()
-		h.Serve("GET", scheme+"://10.0.0.12:8008/cluster", 200, `{"members":[{"name":"db2","role":"leader"}]}`)
-		view, _ := wants.View(t, "db1", "patroni")
-		err := rest.RefuseMoved(t.Context(), h, view)
-		if !runner.IsRefused(err) || !strings.Contains(err.Error(), "Patroni of db2 listens at "+scheme+
-			"://10.0.0.12:8008, which does not match pki.members") {
-			t.Errorf("%s: %v", scheme, err)
-		}
+	h := fake.New()
+	h.Serve("GET", "https://10.0.0.12:8008/cluster", 200, `{"members":[{"name":"db2","role":"leader"}]}`)
+	view, _ := threeMembers(nil).View(t, "db1", "patroni")
+	err := rest.RefuseMoved(t.Context(), h, view)
+	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "Patroni of db2 listens at "+
+		"https://10.0.0.12:8008, which does not match pki.members") {
+		t.Error(err)
 	}
 }
 

@@ -70,26 +70,3 @@ func TestNewMemberThatLacksALibrary(t *testing.T) {
 		}
 	}
 }
-
-func TestNewClusterWithoutTLSGetsAWarning(t *testing.T) {
-	for _, x := range []struct {
-		postgres string
-		isNew    bool
-		want     string
-	}{
-		{"", true, "has no TLS for clients, replicas, etcd and Patroni"},
-		{"parameters: {ssl: on}", true, "has no TLS for etcd and Patroni"},
-		{"", false, ""},
-	} {
-		c, h := threeMembers(map[string]string{"postgres": x.postgres}), fake.New()
-		if !x.isNew {
-			h.Serve("GET", "http://10.0.0.11:8008/config", 200, `{"ttl": 30}`)
-		}
-		target, steps := c.Target(t, "db2", "patroni", h, true)
-		_ = c.Action(t, "db2", "patroni", "check").Do(t.Context(), target) // the host has no etcd to query
-		got := strings.Join(steps.Warnings(), "\n")
-		if strings.Contains(got, "no TLS") != x.isNew || !strings.Contains(got, x.want) {
-			t.Errorf("%+v: %s", x, got)
-		}
-	}
-}

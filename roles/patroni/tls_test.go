@@ -18,12 +18,13 @@ func pkiSection(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return "{ca_certificate: " + strconv.Quote(string(certificate)) + ", ca_key: " + strconv.Quote(string(key)) + "}"
+	return "{ca_certificate: " + strconv.Quote(string(certificate)) + ", ca_key: " + strconv.Quote(string(key)) +
+		", members: false, required: false}"
 }
 
 // memberTLSSection has TLS between the members too.
 func memberTLSSection(t *testing.T) string {
-	return "{members: true, " + strings.TrimPrefix(pkiSection(t), "{")
+	return strings.Replace(pkiSection(t), "members: false", "members: true", 1)
 }
 
 // A cluster that runs gets certificates, and new ones, by reloads alone.

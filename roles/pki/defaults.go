@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"strconv"
 	"context"
 	"strings"
 
@@ -16,8 +17,15 @@ import (
 // inherited is what a running cluster keeps while the inventory omits the keys members and required.
 type inherited struct{ hasPlainMembers, admitsPlainClients bool }
 
-func isTrue(key *bool) bool  { return key != nil && *key }
-func isFalse(key *bool) bool { return key != nil && !*key }
+func isTrue(key *bool) bool { return key != nil && *key }
+
+// formatKey tells an omitted key from both values, since it may stand for either.
+func formatKey(key *bool) string {
+	if key == nil {
+		return "omitted"
+	}
+	return strconv.FormatBool(*key)
+}
 
 // WithFormerDefaults implements runner.Inheritor.
 func (r *Role) WithFormerDefaults() runner.Role {

@@ -15,7 +15,9 @@ import (
 )
 
 // withMembers adds `members: true` to a section.
-func withMembers(section string) string { return "{members: true, " + strings.TrimPrefix(section, "{") }
+func withMembers(section string) string {
+	return "{members: true, " + strings.Replace(strings.TrimPrefix(section, "{"), "members: false, ", "", 1)
+}
 
 // PostgreSQL's certificate identifies the server, and gives no access to other services.
 func TestOnlyMembersCertificatesOpenServices(t *testing.T) {

@@ -163,7 +163,7 @@ func (r *Role) Publish(*runner.View) any {
 	}
 	digest := sha256.Sum256([]byte(r.CACertificate + r.NextCertificate))
 	return published{
-		Shared:     fmt.Sprintf("%x %t %t %d", digest, !isFalse(r.Required), !isFalse(r.Members), r.lifetimeDays()),
+		Shared:     fmt.Sprintf("%x %s %s %d", digest, formatKey(r.Required), formatKey(r.Members), r.lifetimeDays()),
 		IsExternal: r.SignCommand.IsSet(), IsNextExternal: r.NextSignCommand.IsSet(),
 	}
 }

@@ -157,7 +157,7 @@ func moveWithKills(t *testing.T, config lab.Config) {
 		killer := harness.Killer{Hit: map[string]bool{}, Only: point.step}
 		r, at := killer.Run(t, true, "site.yml", "-i", c.Inventory())
 		if at == "" {
-			t.Fatalf("the run exited with %d before %q: %q\n%s", r.Code, point.step, r.Changes(), harness.Tail(r.Stdout, 3000))
+			t.Fatalf("the run has ended before %q: %q", point.step, r.Want(t, 0).Changes())
 		}
 		t.Logf("killed at %q", at)
 		c.AwaitUnlocked(t)
@@ -218,7 +218,7 @@ func TestMoveToTLSWithStandby(t *testing.T) {
 	for _, point := range []string{"restart of etcd.service ends", "restart Patroni, without PostgreSQL ends", "peer URLs"} {
 		killer := harness.Killer{Hit: map[string]bool{}, Only: point}
 		if r, at := killer.Run(t, true, "site.yml", "-i", c.Inventory()); at == "" {
-			t.Fatalf("the run exited with %d before %q\n%s", r.Code, point, harness.Tail(r.Stdout, 3000))
+			t.Fatalf("the run has ended before %q: %q", point, r.Want(t, 0).Changes())
 		}
 		c.AwaitUnlocked(t)
 		harness.SQL(t, source, "INSERT INTO steps VALUES ('"+point+"')")

@@ -39,7 +39,7 @@ func ForgetPasswords(ctx context.Context, t *runner.Target) error {
 		if err != nil || count == 0 {
 			return nil, err
 		}
-		const reset = `SELECT :"schema".pg_stat_statements_reset(userid, dbid, queryid)` + withPasswords
+		const reset = `SELECT :"schema"."pg_stat_statements_reset"(userid, dbid, queryid)` + withPasswords
 		return &modules.Change{
 			Label: modules.VerbRemove.Of(name).Because(fmt.Sprint(count)), Summary: fmt.Sprint(count, " are removed"),
 			Apply: func(ctx context.Context, h modules.Host) error {
