@@ -141,7 +141,7 @@ var (
 	named     = regexp.MustCompile(`OPERATOR\(pg_catalog\.[^)]*\)`)
 	signature = regexp.MustCompile(`(?s)\bFUNCTION\b.*?\b(TO|FROM)\b`)
 	extract   = regexp.MustCompile(`(?i)\bextract\s*\(\w+ FROM`)
-	setting   = regexp.MustCompile(`(?m)^\s*(SET|ALTER SYSTEM SET)\s+\S+ (=|TO) .*$`)
+	setting   = regexp.MustCompile(`(?m)^\s*(SET|ALTER SYSTEM SET)\s+\S+ (=|TO) (.*,\n)*.*$`)
 	callee    = regexp.MustCompile(`([A-Za-z_.][A-Za-z0-9_.]*)\s*\(`)
 	operator  = regexp.MustCompile(`[-+*/<>=~!@#%^&|?]+`)
 	cast      = regexp.MustCompile(`::\s*([A-Za-z_.]+)`)

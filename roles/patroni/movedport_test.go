@@ -7,7 +7,6 @@ import (
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/roletest"
 )
 
 // A port on which the members do not listen yet is refused before the configuration is written: the balancers would

@@ -75,7 +75,7 @@ func loggedActions(log string) []string {
 
 // TLS is enforced for clients only if it is required and available.
 func TestRequiredTLS(t *testing.T) {
-	signed := strings.TrimSuffix(pkiSection(t), "}") + ", required: true}"
+	signed := strings.Replace(pkiSection(t), "required: false", "required: true", 1)
 	cluster := threeMembers(map[string]string{"pki": signed})
 	text, err := cluster.Role(t, "db1", "patroni").(*patroni.Role).Render(cluster.Observer(t, "db1", "patroni", nil), postgres.Machine{CPUs: 2, Memory: 4 << 30, Disk: 100 << 30})
 	if err != nil {

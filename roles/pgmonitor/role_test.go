@@ -169,7 +169,7 @@ func TestTwoMonitorHosts(t *testing.T) {
 			open = append(open, p.Protocol+" to "+strings.Join(p.Groups, ","))
 		}
 	}
-	if !slices.Equal(open, []string{" to monitor", "udp to monitor"}) {
+	if !slices.Equal(open, []string{" to monitor"}) {
 		t.Errorf("port 9094: %q", open)
 	}
 }

@@ -234,7 +234,7 @@ func TestAProgramSignsForTheNextCA(t *testing.T) {
 	if _, err := newCluster(pkiSection(old, oldKey)).Apply(t, "db1", "server", h, false); err != nil {
 		t.Fatal(err)
 	}
-	_, following, _ := strings.Cut(next, "ca_certificate")
+	_, following, _ := strings.Cut(strings.Replace(next, ", members: false, required: false", "", 1), "ca_certificate")
 	rotating := newCluster(strings.TrimSuffix(pkiSection(old, oldKey), "}") + ", next_certificate" +
 		strings.Replace(following, "sign_command", "next_sign_command", 1))
 	for _, action := range []string{"introduce", "sign", "forget"} {

@@ -29,6 +29,7 @@ const (
 func readKnownHosts(files []string, warn func(string, ...any)) (db *skeema.HostKeyDB, origin func(string) string, err error) {
 	var there []string
 	var texts [][]byte
+	isClean := true
 	for _, path := range files {
 		text, err := openssh.ReadFile(path, maxKnownHosts)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -37,17 +38,24 @@ func readKnownHosts(files []string, warn func(string, ...any)) (db *skeema.HostK
 		if err != nil {
 			return nil, nil, unreachableError("make the file readable", "known_hosts: %w", err)
 		}
-		there, texts = append(there, path), append(texts, text)
+		cleaned, err := blankInvalidLines(path, text, warn)
+		if err != nil {
+			return nil, nil, err
+		}
+		there, texts, isClean = append(there, path), append(texts, cleaned), isClean && bytes.Equal(cleaned, text)
 	}
-	if db, err = skeema.NewDB(there...); err == nil {
-		return db, func(name string) string { return name }, nil
+	if !isClean {
+		return readCleaned(there, texts)
 	}
-	return readCleaned(there, texts, warn)
+	if db, err = skeema.NewDB(there...); err != nil {
+		return nil, nil, unreachableError("correct or remove the line", "known_hosts: %w", err)
+	}
+	return db, func(name string) string { return name }, nil
 }
 
 // readCleaned loads copies of the known_hosts files with the unparsable lines blanked out. OpenSSH ignores such lines,
-// but the Go parser would reject the whole file. An unparsable @revoked line is still an error.
-func readCleaned(files []string, texts [][]byte, warn func(string, ...any)) (*skeema.HostKeyDB, func(string) string, error) {
+// but the Go parser rejects a file that has no others, or a very long one.
+func readCleaned(files []string, texts [][]byte) (*skeema.HostKeyDB, func(string) string, error) {
 	dir, err := os.MkdirTemp("", "pgrun-known-hosts-")
 	if err != nil {
 		return nil, nil, fmt.Errorf("known_hosts: %w", err)
@@ -56,12 +64,8 @@ func readCleaned(files []string, texts [][]byte, warn func(string, ...any)) (*sk
 	origins := map[string]string{}
 	var copies []string
 	for i, path := range files {
-		text, err := blankInvalidLines(path, texts[i], warn)
-		if err != nil {
-			return nil, nil, err
-		}
 		copied := filepath.Join(dir, strconv.Itoa(i))
-		if err := os.WriteFile(copied, text, 0o600); err != nil {
+		if err := os.WriteFile(copied, texts[i], 0o600); err != nil {
 			return nil, nil, fmt.Errorf("known_hosts: %w", err)
 		}
 		origins[copied] = path
@@ -74,7 +78,8 @@ func readCleaned(files []string, texts [][]byte, warn func(string, ...any)) (*sk
 	return db, func(name string) string { return origins[name] }, nil
 }
 
-// blankInvalidLines replaces unparsable lines with empty ones, which preserves the line numbers.
+// blankInvalidLines replaces unparsable lines with empty ones, which preserves the line numbers. An unparsable
+// @revoked line is an error: the Go parser would skip it, and trust the key.
 func blankInvalidLines(path string, text []byte, warn func(string, ...any)) ([]byte, error) {
 	lines := bytes.Split(text, []byte("\n"))
 	for i, line := range lines {
@@ -107,7 +112,7 @@ func blankInvalidLines(path string, text []byte, warn func(string, ...any)) ([]b
 // isUnknownKeyType reports whether a line is valid but has a key type that pgrun does not know. Newer versions of
 // OpenSSH write such lines beside the others, so they need no warning.
 func isUnknownKeyType(err error) bool {
-	return strings.Contains(err.Error(), "unknown key algorithm")
+	return errors.Is(err, errors.ErrUnsupported) || strings.Contains(err.Error(), "unknown key algorithm")
 }
 
 // stamp changes when a file is written.
