@@ -44,7 +44,7 @@ func allCommands() []helper.Command {
 		failover.Commands(),
 		region.Commands(), walscan.Commands(), clonesource.Commands(), ldapwatch.Commands(),
 		[]helper.Command{inert.Make(), prefetch.Batch(), replica.CopyLeader(), logstream.Command(),
-			memory.FitKernel(), memory.FitPatroni(), upkeep.Command(), etcdstop.Transfer(),
+			memory.FitKernel(), memory.FitPatroni(), upkeep.Command(), etcdstop.Transfer(), etcdstop.CheckPlain(),
 			importer.InspectCommand(), importer.WorkCommand(), importer.StatusCommand(),
 			pooler.Reconnect(), pooler.Pause()})
 }

@@ -165,6 +165,9 @@ func (m *member) resumeWithData(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
+	if err := ensureMoveDropIn(ctx, t, plain); err != nil {
+		return err
+	}
 	s := m.serviceSpec()
 	err = t.Ensure(ctx, m.removeStartPermit(), m.configFile(initial, plain),
 		s.DropInFile(t.Observer),
@@ -183,10 +186,13 @@ func (m *member) resumeWithData(ctx context.Context, t *runner.Target) error {
 //
 // Bounded: etcd holds a few keys, whatever the size of the database.
 func (m *member) startWithoutData(ctx context.Context, t *runner.Target, initial bootstrap) error {
-	s := m.serviceSpec()
+	s, plain := m.serviceSpec(), plainPorts{forClients: pki.IsMoving(ctx, t, t.View)}
+	if err := ensureMoveDropIn(ctx, t, plain); err != nil {
+		return err
+	}
 	return t.Ensure(ctx,
 		modules.File{Path: m.startPermitPath(), Content: startText, Attributes: modules.Root(0o644), IsMarker: true},
-		m.configFile(initial, plainPorts{forClients: pki.IsMoving(ctx, t, t.View)}),
+		m.configFile(initial, plain),
 		s.DropInFile(t.Observer),
 		s.Running(),
 		modules.Until{Name: "etcd has created its data", Met: m.explainNoData, Failed: journald.CrashLoop(m.me.Name, unit)},

@@ -16,7 +16,7 @@ func (r *Role) Footprints(ctx context.Context, o *runner.Observer, c runner.Clai
 	if own.Token != "" && own.Token != o.Cluster {
 		return nil, stopstart.RefuseOtherCluster(o.View, configPath, own.Token)
 	}
-	f := stopstart.Service(runner.StageStore, c.Units, configPath, stopDropIn, founding.RecordPath(o.Cluster),
+	f := stopstart.Service(runner.StageStore, c.Units, configPath, stopDropIn, moveDropIn, founding.RecordPath(o.Cluster),
 		(&member{view: o.View}).startPermitPath())
 	// The directory may be a disk with other things on it.
 	data := path.Join(cmp.Or(own.DataDir, r.dataDir(o.View)), "member")

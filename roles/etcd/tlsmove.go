@@ -9,8 +9,11 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/hostcmd/etcdstop"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/program"
+	"github.com/pgrun/pgrun/roles/internal/resize"
 	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
@@ -46,6 +49,21 @@ func (m *member) listURLs(plain plainPorts) (peer, client, listen string) {
 	loopback.Host = netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), loopback.Host.Port())
 	// Patroni follows the advertised URLs, so each Patroni must find its own transport among them.
 	return peer, join(m.me.Client), join(m.me.Client) + "," + join(loopback)
+}
+
+const moveDropIn = dropInDir + "/pgrun_tls_move.conf"
+
+// ensureMoveDropIn has systemd repeat each start until the client port serves both transports: see etcdstop.CheckPlain.
+func ensureMoveDropIn(ctx context.Context, t *runner.Target, plain plainPorts) error {
+	if present, err := modules.Lookup(ctx, t, moveDropIn); err != nil || present == nil && !plain.forClients {
+		return err
+	}
+	return t.Ensure(ctx, resize.WithDaemonReload(modules.File{Path: moveDropIn, Absent: !plain.forClients, IsMarker: true,
+		Attributes: modules.Root(0o644), Content: `# Written by pgrun, for the move to TLS.
+[Service]
+ExecStartPost=` + program.Line(etcdstop.CheckPlain(), configPath) + `
+RestartSec=200ms
+`}))
 }
 
 // refuseJoiningPlain refuses a member without data while others have no certificates: it starts with TLS.
@@ -115,6 +133,9 @@ func (m *member) requireTLS(ctx context.Context, t *runner.Target) error {
 	}
 	if plain != (plainPorts{}) {
 		if err := t.Ensure(ctx, m.configFile(initial, plainPorts{})); err != nil {
+			return err
+		}
+		if err := ensureMoveDropIn(ctx, t, plainPorts{}); err != nil {
 			return err
 		}
 		restart := modules.Restart{Service: m.serviceSpec().Running(), Why: "to accept only TLS"}
