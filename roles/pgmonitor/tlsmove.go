@@ -5,7 +5,6 @@ package pgmonitor
 import (
 	"context"
 	"maps"
-	"net/http"
 	"slices"
 	"time"
 
@@ -53,5 +52,5 @@ func (g targetGroup) servesPlain(ctx context.Context, r modules.Reader) bool {
 		return false
 	}
 	response, err := r.Get(ctx, modules.Request{URL: "http://" + g.Targets[0] + "/metrics", Deadline: 2 * time.Second})
-	return err == nil && response.Status == http.StatusOK
+	return err == nil && response.Status == 200
 }

@@ -1,8 +1,8 @@
 package pki
 
 import (
-	"strconv"
 	"context"
+	"strconv"
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/advice"

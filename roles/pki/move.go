@@ -17,6 +17,7 @@ import (
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/guard/foreign"
 	"github.com/pgrun/pgrun/internal/guard/groups"
+	"github.com/pgrun/pgrun/internal/guard/plaintext"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -28,16 +29,11 @@ const (
 	FinishAction  = "finish-tls"
 )
 
-func (f Folder) moveRecord() string { return string(f) + "/moving-to-tls" }
-
-// MemberRule returns when a member may respond without TLS: before a move and during it.
-func (f Folder) MemberRule() modules.PlainRule {
-	return modules.PlainRule{While: f.moveRecord(), Until: f.Certificate(pgrunPurpose)}
-}
+func (f Folder) moveRecord() string { return plaintext.ForMembers(string(f)).While }
 
 func (f Folder) memberTLS() modules.TLS {
 	files := f.TLS(pgrunPurpose)
-	files.Plain = f.MemberRule()
+	files.Plain = plaintext.ForMembers(string(f))
 	return files
 }
 

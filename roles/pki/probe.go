@@ -2,7 +2,6 @@ package pki
 
 import (
 	"context"
-	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -64,7 +63,7 @@ func listResponding(all []listener, get func(listener) (*modules.Response, error
 	for i, l := range all {
 		group.Go(func() {
 			// A server that expects TLS may say so with status 400.
-			if response, err := get(l); err == nil && response.Status != http.StatusBadRequest {
+			if response, err := get(l); err == nil && response.Status != 400 {
 				responding[i] = l
 			}
 		})

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/guard/plaintext"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -38,10 +39,10 @@ func keepsPartnerRecord(v *runner.View) bool {
 // PartnerTLS returns the files for requests to the REST API of the other cluster of a pair, which may move to TLS at
 // another time than this one.
 func (f Folder) PartnerTLS() modules.TLS {
-	return modules.TLS{Authority: f.Sides(), Plain: modules.PlainRule{Until: f.partnerRecord()}}
+	return modules.TLS{Authority: f.Sides(), Plain: plaintext.ForPartner(string(f))}
 }
 
-func (f Folder) partnerRecord() string { return string(f) + "/partner-uses-tls" }
+func (f Folder) partnerRecord() string { return plaintext.ForPartner(string(f)).Until }
 
 // partnerRecordStep keeps the record that the other cluster's members have TLS. Once it exists, no response without
 // TLS is believed.

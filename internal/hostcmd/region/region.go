@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/guard/partner"
+	"github.com/pgrun/pgrun/internal/guard/plaintext"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/local"
-	"github.com/pgrun/pgrun/roles/pki"
 )
 
 // Commands lists the helper commands of this package.
@@ -89,9 +89,9 @@ func anyMemberMatches(ctx context.Context, caFile string, urls []string, meets f
 func fetchSide(ctx context.Context, caFile, url string) (s side, err error) {
 	request := modules.Request{URL: url, Deadline: queryTimeout}
 	if strings.HasPrefix(url, "https:") {
-		dir := pki.Folder(path.Dir(caFile))
-		if request.TLS = dir.PartnerTLS(); caFile != dir.Sides() {
-			request.TLS = modules.TLS{Authority: caFile, Plain: dir.MemberRule()}
+		request.TLS = modules.TLS{Authority: caFile, Plain: plaintext.ForMembers(path.Dir(caFile))}
+		if path.Base(caFile) == "sides.crt" { // the CAs of both clusters
+			request.TLS.Plain = plaintext.ForPartner(path.Dir(caFile))
 		}
 	}
 	response, err := local.New(local.Options{}).Get(ctx, request)
