@@ -70,7 +70,7 @@ func checkEtcdRejects(t *testing.T, c *harness.Cluster, h *lab.Host) {
 	for _, x := range []struct{ scheme, certificate, port, want string }{
 		{"http", "", "2379", "EOF"},
 		{"http", "", "2380", "EOF"},
-		{"https", "", "2379", "tls: certificate required"},
+		{"https", "", "2379", "remote error: tls: "}, // the alert depends on the version
 		{"https", "postgres", "2379", "tls: bad certificate"},
 		{"https", "postgres", "2380", "tls: bad certificate"},
 		{"https", "pgrun", "2379", "200"},
