@@ -22,7 +22,7 @@ func TestClientAddress(t *testing.T) {
 	t.Parallel()
 	c := startClientLab(t, lab.Config{Name: "address", Extras: lab.Extras{Stage: "former"},
 		Hosts: []string{"db1", "lb1", "backup1"}})
-	front := c.writeInventory(t, "balancers", "")
+	front := c.writeInventory(t, "balancers", "client_ca: !file clients.crt")
 	c.Site(t, front...).Want(t, 0)
 	t.Run("pooler on the balancer", func(t *testing.T) {
 		c.checkAddresses(t, endpoint{"db1", 5432, false}, endpoint{"lb1", 5000, false},
@@ -33,7 +33,7 @@ func TestClientAddress(t *testing.T) {
 	t.Run("crash", c.checkCrash)
 
 	harness.Exec(t, c.Host("lb1"), "systemctl", "disable", "--now", "pgbouncer")
-	c.Site(t, c.writeInventory(t, "postgres", "")...).Want(t, 0)
+	c.Site(t, c.writeInventory(t, "postgres", "client_ca: !file clients.crt")...).Want(t, 0)
 	c.checkAddresses(t, endpoint{"db1", 6432, true}, endpoint{"lb1", 5000, true}, endpoint{"lb1", 5001, true})
 }
 

@@ -133,7 +133,7 @@ func (c clientLab) checkLogins(t *testing.T, keys string) []string {
 }
 
 func (c clientLab) checkOnBalancer(t *testing.T, keys string) []string {
-	front := c.writeInventory(t, "balancers", keys)
+	front := c.writeInventory(t, "balancers", keys+"\n      client_ca: !file ca.crt")
 	r := c.Site(t, front...).Want(t, 0)
 	r.WantMentions(t, "also open etcd", "on port 6432, this rule's clients are rejected: PgBouncer cannot require both")
 	if got := strings.Contains(r.Output(), "LDAP needs 1.25"); got == (c.Release == "forky") {

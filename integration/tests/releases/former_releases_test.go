@@ -26,7 +26,8 @@ func TestClusterOfFormat1(t *testing.T) {
 	harness.Must(t, inventory.Execute(&text, c.Lab))
 	harness.WriteFile(t, c.Inventory(), text.String())
 	former.Run(t, c, "site.yml")
-	c.RewriteInventory(t, "cluster: {", "cluster: {require_backups: false, ")
+	c.RewriteInventory(t, "cluster: {",
+		"pki: {members: false, required: false}\n    cluster: {require_backups: false, ")
 	c.AwaitMembers(t, time.Minute)
 	stored := storeRows(t, c)
 
