@@ -68,6 +68,7 @@ func (r *Role) runChecks(ctx context.Context, t *runner.Target) error {
 	return inOrder(refuseHungPrimary, inParallel(
 		r.asRegion().Refuse,
 		refuseOtherMajor,
+		refuseUnmetTLS,
 		func(ctx context.Context, t *runner.Target) error { return r.refuseOtherMember(ctx, t.Observer) },
 		refuseMovedPort,
 		r.refuseWithoutWatchdog,

@@ -51,20 +51,35 @@ func usesManagedCert(v *runner.View) bool {
 	return true
 }
 
-// validateTLS reports a TLS configuration with which no client could connect.
-func validateTLS(v *runner.View) {
-	if usesManagedCert(v) || runner.Section[*pki.Role](v).HostRule() != "hostssl" {
-		return
+// explainUnmetTLS returns why no client could connect although TLS is required, or "".
+func explainUnmetTLS(v *runner.View) string {
+	if usesManagedCert(v) || !runner.Section[*pki.Role](v).RequiresTLS() {
+		return ""
 	}
 	set, _ := postgresSection(v).Settings()
 	switch ssl, given := set["ssl"]; {
 	case !given: // PostgreSQL's default is off
-		v.Problem("", "pki.required accepts only TLS clients, but postgres.parameters has a certificate without turning "+
-			"TLS on: add \"ssl: on\" to postgres.parameters")
+		return "pki.required accepts only TLS clients, but postgres.parameters has a certificate without turning " +
+			"TLS on: add \"ssl: on\" to postgres.parameters"
 	case rest.Meaning(ssl) == "off":
-		v.Problem("", "pki.required accepts only TLS clients, but postgres.parameters.ssl is off: remove that setting, "+
-			"or set pki.required to false")
+		return "pki.required accepts only TLS clients, but postgres.parameters.ssl is off: remove that setting, " +
+			"or set pki.required to false"
 	}
+	return ""
+}
+
+// validateTLS leaves an omitted pki.required to refuseUnmetTLS, since a running cluster may not have the default.
+func validateTLS(v *runner.View) {
+	if why := explainUnmetTLS(v); why != "" && runner.Section[*pki.Role](v).Required != nil {
+		v.Problem("", "%s", why)
+	}
+}
+
+func refuseUnmetTLS(_ context.Context, t *runner.Target) error {
+	if why := explainUnmetTLS(t.View); why != "" {
+		return runner.Refuse("%s", why)
+	}
+	return nil
 }
 
 // refuseLostTLS refuses to turn TLS off just because the pki section is missing. The operator may have forgotten to
