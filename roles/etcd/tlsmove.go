@@ -132,6 +132,7 @@ func (m *member) requireTLS(ctx context.Context, t *runner.Target) error {
 		}
 	}
 	if plain != (plainPorts{}) {
+		t.Plan(0, "etcd restarts, to accept only TLS")
 		if err := t.Ensure(ctx, m.configFile(initial, plainPorts{})); err != nil {
 			return err
 		}

@@ -40,5 +40,9 @@ func (r *Role) finishTLSAction() runner.Action {
 		}
 		return "its checks still accept members without TLS", nil
 	}
-	return runner.Action{Name: pki.FinishAction, Wanted: pki.WantsMove, OneByOne: true, Due: due, Do: r.Apply}
+	finish := func(ctx context.Context, t *runner.Target) error {
+		t.Plan(0, "HAProxy is reloaded for the move to TLS, and closes the older sessions after %s", r.HardStopAfter)
+		return r.Apply(ctx, t)
+	}
+	return runner.Action{Name: pki.FinishAction, Wanted: pki.WantsMove, OneByOne: true, Due: due, Do: finish}
 }

@@ -31,7 +31,8 @@ func (*Role) Footprints(ctx context.Context, o *runner.Observer, c runner.Claims
 			Next("set postgres.data_dir back to its previous value")
 	}
 	f := stopstart.Service(runner.StageDatabase, c.Units, conf.Path, logins.ServerCAPath, pgpassPath, disksDropIn,
-		conf.StopDropIn, conf.MemoryDropIn, hardening.ProfilePath, hardening.ACLPath, rebuildstate.BlockPath)
+		conf.StopDropIn, conf.RejoinDropIn, conf.MemoryDropIn, hardening.ProfilePath,
+		hardening.ACLPath, rebuildstate.BlockPath)
 	if text, _ := o.ReadFile(ctx, conf.Path, 0); strings.HasPrefix(string(text), conf.Written) {
 		f.Proof = conf.Path // a broken host may have lost either file
 	}

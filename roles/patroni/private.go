@@ -2,9 +2,14 @@ package patroni
 
 import (
 	"context"
+	"slices"
+	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/change/revision"
 	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/member/settings"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -26,7 +31,7 @@ func listPrivateSettings(pg *postgres.Role) map[string]string {
 // withdrawPrivateSettings removes them from etcd, where releases before 0.8.0 wrote them, once all members have their
 // own.
 func (r *Role) withdrawPrivateSettings(ctx context.Context, t *runner.Target) error {
-	if t.Check || len(listPrivateSettings(postgresSection(t.View))) == 0 || len(t.Unreached(t.Group("postgres"))) > 0 {
+	if t.Check || len(listPrivateSettings(postgresSection(t.View))) == 0 {
 		return nil
 	}
 	if isLeader, err := member.HoldsLock(ctx, t.Observer); err != nil || !isLeader {
@@ -36,5 +41,24 @@ func (r *Role) withdrawPrivateSettings(ctx context.Context, t *runner.Target) er
 	if err != nil {
 		return err
 	}
+	if missing := t.Unreached(t.Group("postgres")); len(missing) > 0 {
+		return warnOfPrivateSettings(ctx, t, wanted, missing)
+	}
 	return wanted.Share(ctx, t)
+}
+
+func warnOfPrivateSettings(ctx context.Context, t *runner.Target, wanted settings.Wanted, missing []string) error {
+	live, err := rest.Of(t.Host).Config(ctx, t)
+	if err != nil {
+		return err
+	}
+	differences := wanted.Differences(live)
+	shown := lists.Filter(wanted.Private, func(name string) bool {
+		return slices.Contains(differences, "postgresql.parameters."+name)
+	})
+	if len(shown) > 0 {
+		t.Warn("Patroni's REST API still shows %s to anybody: a setting leaves etcd only in a run that reaches all "+
+			"members, and this one lacks %s", strings.Join(shown, ", "), strings.Join(missing, ", "))
+	}
+	return nil
 }

@@ -58,6 +58,7 @@ func (r *Role) enableTLS(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	const name = "Patroni, without PostgreSQL"
+	t.Plan(0, "Patroni restarts to use TLS; PostgreSQL keeps running")
 	restart := func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
 		change, err := conf.Step(content).Check(ctx, reader)
 		if err != nil || change == nil {

@@ -48,7 +48,8 @@ func removeRepositories(t *testing.T, c *harness.Cluster) {
 		"would stop archiving").Changes(); len(changes) > 0 {
 		t.Errorf("the refused run changed %q", changes)
 	}
-	c.Site(t, "-i", c.Overlay(t, "postgres: {parameters: {archive_command: /bin/true}}")).Want(t, 0)
+	c.Site(t, "-i", c.Overlay(t, "postgres: {parameters: {archive_command: /bin/true}}"), "-e", "consent=minimum").
+		Want(t, 0)
 	if got := harness.SQL(t, db, "SHOW archive_command"); got != "/bin/true" {
 		t.Errorf("archive_command is %q", got)
 	}

@@ -35,6 +35,7 @@ const plainInventory = `all:
       rewind_password: !file secrets/rewind
       restapi_password: !file secrets/restapi
     postgres:
+      parameters: {app.jwt_secret: kept}
       roles: [{name: app, password: !file secrets/app}]
       databases: [{name: app, owner: app}]
   hosts:
@@ -88,6 +89,16 @@ func TestMoveToTLS(t *testing.T) {
 	}
 	checkMoved(t, c)
 	awaitAllScraped(t, c.Host("lb1"))
+
+	// A Patroni that has started beside a running replica must keep all its settings when it next writes them.
+	harness.Run(t, "switchover.yml", "-i", c.Inventory()).Want(t, 0)
+	for _, h := range c.Databases() {
+		const read = `SELECT string_agg(setting, ' ' ORDER BY name) FROM pg_file_settings
+			WHERE name IN ('app.jwt_secret', 'tcp_keepalives_idle')`
+		if got := harness.SQL(t, h, read); got != "kept 60" {
+			t.Errorf("after a switchover, %s has the settings %q", h.Name, got)
+		}
+	}
 
 	c.RewriteInventory(t, wholeTLS, onlyCA) // now the cluster has the defaults
 	c.Site(t).WantUnchanged(t, len(c.Hosts))

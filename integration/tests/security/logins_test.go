@@ -94,7 +94,7 @@ func TestRestoreRevivesNoLogin(t *testing.T) {
 	}
 
 	c.RewriteInventory(t, "!file secrets/app", "!file secrets/absent") // the restore needs no role's password
-	t.Log(restore().WantMentions(t, "admin, app, watcher", "dropped after the target: Left' Us").Output())
+	t.Log(restore().WantMentions(t, "admin, app, watcher", "no role of their name: Left' Us").Output())
 	c.RewriteInventory(t, "!file secrets/absent", "!file secrets/app")
 	wantLogin(t, c, "app", "the-present-password-7", true)
 	wantLogin(t, c, "admin", "admin", true)
@@ -106,6 +106,8 @@ func TestRestoreRevivesNoLogin(t *testing.T) {
 		t.Error("admin has its former rights")
 	}
 
+	harness.Run(t, "restore.yml", "-i", c.Inventory(), "-e", harness.TimeTarget(moment), "-e", "roles=restored", "--check").
+		Want(t, harness.ExitWouldChange).WantMentions(t, "revoked since work again")
 	restore("-e", "roles=restored")
 	if harness.SQL(t, db, rights) != "t" {
 		t.Error("admin lacks its former rights, although they were asked for")

@@ -58,7 +58,7 @@ func RefuseOtherTransport(ctx context.Context, r modules.Reader, p runner.Peer) 
 		return runner.Refusing("pki.members is true, but the cluster runs without TLS between its members").
 			Because("the change has not been applied yet").
 			Next("to move the cluster to TLS, run `pgrun site.yml`").
-			Next("or set pki.members back to false")
+			Next("or, if no host has got the change yet, set pki.members back to false")
 	case !isWanted && (transport == Both || transport == TLS):
 		return runner.Refusing("pki.members is false, but the cluster uses TLS between its members").
 			Because("with this inventory pgrun cannot query etcd and Patroni, which may well be healthy").

@@ -42,7 +42,7 @@ func (p Policy) RefuseBypasses(v *runner.View, needsTLS bool) error {
 			if len(ports) == 0 || !p.isBypassed(i, host.Address, ports[0].Networks, needsTLS) {
 				continue
 			}
-			refusal := runner.Refusing("clients can bypass postgres.hba[%d] on %s of %s", i, formatPorts(ports), host.Name).
+			refusal := runner.Refusing("clients can bypass postgres.hba[%d] through HAProxy on %s", i, host.Name).
 				Because("behind HAProxy all clients have the balancer's address, %s, and get past the rule `%s`",
 					host.Address, r.formatLine(r.Method)).
 				Next("to apply the rule to all clients of the balancers, repeat it at the top with each balancer's address").

@@ -73,6 +73,21 @@ RestartMaxDelaySec=5
 `})
 }
 
+// RejoinDropIn is the path of the drop-in that ReloadOnRejoin writes.
+const RejoinDropIn = "/etc/systemd/system/patroni.service.d/pgrun_rejoin.conf"
+
+// ReloadOnRejoin makes a Patroni that starts beside a running replica read its settings again. It takes them from
+// pg_settings, which lacks an application's own and shows no TCP settings on a socket. Without the reload it would
+// drop those when it next writes postgresql.conf, as in a promotion. The signal waits until Patroni has a handler.
+func ReloadOnRejoin(data string) modules.Module {
+	return WithDaemonReload(modules.File{Path: RejoinDropIn, Attributes: modules.Root(0o644), Content: `# Written by pgrun.
+[Service]
+ExecStartPost=-/bin/sh -c 'cd "` + data + `" 2>/dev/null && test -e standby.signal -a -e postmaster.pid || exit 0; \
+  for i in $$(seq 300); do grep -q "^SigCgt:.*[13579bdf]$$" /proc/$$MAINPID/status; case $$? in \
+  0) kill -HUP $$MAINPID; exit;; 2) exit;; esac; sleep 0.1; done'
+`})
+}
+
 // WithDaemonReload returns the module for a drop-in that takes effect without a restart.
 func WithDaemonReload(file modules.File) modules.Module { return resize.WithDaemonReload(file) }
 

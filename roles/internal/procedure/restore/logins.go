@@ -121,6 +121,23 @@ func (j *job) loadRoles(ctx context.Context, r modules.Reader) (*savedRoles, err
 	return &saved, nil
 }
 
+func (t target) hasNewestRoles() bool {
+	return t.kind == "default" && (t.timeline == "" || t.timeline == latest)
+}
+
+// announceRoles says in the plan who can log in afterwards.
+func (j *job) announceRoles(ctx context.Context) {
+	switch isRunning, _ := isServerRunning(ctx, j, j.server.Data); {
+	case j.target.hasNewestRoles():
+	case j.request.keepsRestoredRoles:
+		j.Plan(0, "roles get the passwords and attributes of the target, so logins that were revoked since work again")
+	case isRunning && !j.isOtherCluster:
+		j.Plan(0, "roles keep their present passwords and attributes; one that no longer exists comes back without LOGIN")
+	default:
+		j.Plan(0, "no role can log in until site.yml has run, because no server can tell the present passwords")
+	}
+}
+
 // carryOverRoles gives the restored roles their present passwords and attributes, before any client can connect. If
 // those are unknown, a restore to an earlier moment locks all roles.
 func (j *job) carryOverRoles(ctx context.Context, h modules.Host) error {
@@ -134,8 +151,8 @@ func (j *job) carryOverRoles(ctx context.Context, h modules.Host) error {
 	}
 	result := carriedRoles{IsCarried: saved != nil}
 	if saved == nil {
-		if j.target.kind == "default" && (j.target.timeline == "" || j.target.timeline == latest) {
-			return nil // the newest roles that there are
+		if j.target.hasNewestRoles() {
+			return nil
 		}
 		saved = &savedRoles{Roles: json.RawMessage("[]"), Memberships: json.RawMessage("[]")}
 	}
@@ -188,7 +205,7 @@ func (j *job) reportRoles(result carriedRoles) {
 		j.Warn("these roles cannot log in, because no server could tell their present passwords: %s. %s",
 			census.List(result.Locked), unlock)
 	default:
-		j.Warn("these roles cannot log in, because they were dropped after the target: %s. %s",
+		j.Warn("these roles cannot log in, because the replaced data has no role of their name: %s. %s",
 			census.List(result.Locked), unlock)
 	}
 }

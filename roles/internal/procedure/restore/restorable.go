@@ -248,6 +248,7 @@ func (j *job) announcePlan(ctx context.Context) error {
 	if present := j.takeCurrentCensus(ctx, j); present != nil {
 		j.expectedLosses(present).Announce(j.Target)
 	}
+	j.announceRoles(ctx)
 	replicas := "start on the copies that they have made meanwhile"
 	if j.replicasCopyAfter() {
 		replicas = "copy it"
