@@ -13,7 +13,8 @@ func TestMetricsHaveAPortOfTheirOwn(t *testing.T) {
 	watch := func(c roletest.Cluster) string {
 		c.Hosts = append(c.Hosts, roletest.Host{Name: "mon1", Address: "10.0.0.41", Groups: []string{"monitor"}, Sections: c.Hosts[0].Sections})
 		view, _ := c.View(t, "db1", Name)
-		change, err := newMember(c.Role(t, "db1", Name).(*Role), view).configFile(bootstrap{}, plainPorts{}).Check(t.Context(), fake.New())
+		change, err := newMember(c.Role(t, "db1", Name).(*Role), view).
+			configFile(bootstrap{}, plainPorts{}).Check(t.Context(), fake.New())
 		if err != nil {
 			t.Fatal(err)
 		}

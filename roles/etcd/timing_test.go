@@ -28,7 +28,8 @@ func TestTimingSuitsTheSites(t *testing.T) {
 		c := atSites(x.section, x.sites)
 		for _, host := range []string{"db1", "db3"} {
 			view, _ := c.View(t, host, Name)
-			change, err := newMember(c.Role(t, host, Name).(*Role), view).configFile(bootstrap{}, plainPorts{}).Check(t.Context(), fake.New())
+			change, err := newMember(c.Role(t, host, Name).(*Role), view).
+				configFile(bootstrap{}, plainPorts{}).Check(t.Context(), fake.New())
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -43,7 +43,8 @@ func inventoryWithCA(certificate, key string) roletest.Cluster {
 func TestConfigurationWithTLS(t *testing.T) {
 	c := tlsInventory(t)
 	view, _ := c.View(t, "db1", Name)
-	change, err := newMember(c.Role(t, "db1", Name).(*Role), view).configFile(bootstrap{}, plainPorts{}).Check(t.Context(), fake.New())
+	change, err := newMember(c.Role(t, "db1", Name).(*Role), view).
+		configFile(bootstrap{}, plainPorts{}).Check(t.Context(), fake.New())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,7 +22,8 @@ func TestSettingsThatMayHoldSecretsStayOutOfEtcd(t *testing.T) {
 	wanted := settings.Wanted{Settings: role.dynamicConfig(pg), Private: want}
 	server, _ := wanted.Settings["postgresql"].(settings.Map)
 	shared, _ := server["parameters"].(settings.Map)
-	if _, has := shared["app.jwt_secret"]; has || shared["archive_command"] != "/bin/true" || shared["wal_level"] != "logical" {
+	_, has := shared["app.jwt_secret"]
+	if has || shared["archive_command"] != "/bin/true" || shared["wal_level"] != "logical" {
 		t.Errorf("etcd gets %v", shared)
 	}
 

@@ -25,7 +25,8 @@ func inFront(t *testing.T, section string) roletest.Cluster {
 		t.Fatal(err)
 	}
 	shared := map[string]string{
-		"cluster": "networks: [10.1.0.0/16]", "pgbouncer": section, "pki": fmt.Sprintf("{ca_certificate: %q, ca_key: %q, required: true, members: false}", certificate, key),
+		"cluster": "networks: [10.1.0.0/16]", "pgbouncer": section,
+		"pki": fmt.Sprintf("{ca_certificate: %q, ca_key: %q, required: true, members: false}", certificate, key),
 	}
 	with := func(more map[string]string) map[string]string {
 		for name, text := range shared {

@@ -36,7 +36,8 @@ func (r *Role) Validate(v *runner.View) {
 		if isTrue(r.Required) {
 			key = "required"
 		}
-		v.Problem(key, "is true, but there is no CA: set ca_certificate and ca_key, or set this option to false; "+createCAHint)
+		v.Problem(key, "is true, but there is no CA: set ca_certificate and ca_key, or set this option to false; "+
+			createCAHint)
 		return
 	case !r.On() && r.currentCA().canSign():
 		v.Problem("ca_certificate", "is missing: set it to the signing CA's certificate, as PEM text or as `!file PATH`; "+

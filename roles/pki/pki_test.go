@@ -52,8 +52,8 @@ func (*endpointRole) Claims(v *runner.View) runner.Claims {
 }
 
 func pkiSection(certificate, key []byte) string {
-	return "{names: [pg.example.com, 192.0.2.1], ca_certificate: " + strconv.Quote(string(certificate)) + ", ca_key: " + strconv.Quote(string(key)) +
-		", members: false, required: false}"
+	return "{names: [pg.example.com, 192.0.2.1], ca_certificate: " + strconv.Quote(string(certificate)) +
+		", ca_key: " + strconv.Quote(string(key)) + ", members: false, required: false}"
 }
 
 func newCluster(section string) roletest.Cluster {

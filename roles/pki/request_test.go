@@ -106,7 +106,8 @@ func signingBy(t *testing.T, trusted, certificate, key []byte, fault string) str
 			t.Fatal(err)
 		}
 	}
-	return fmt.Sprintf("{names: [pg.example.com], ca_certificate: %q, sign_command: [%q, %q, %q, %q], members: false, required: false}",
+	return fmt.Sprintf("{names: [pg.example.com], ca_certificate: %q, sign_command: [%q, %q, %q, %q], "+
+		"members: false, required: false}",
 		trusted, os.Args[0], filepath.Join(folder, "ca.crt"), filepath.Join(folder, "ca.key"), fault)
 }
 

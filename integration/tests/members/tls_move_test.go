@@ -136,7 +136,8 @@ func checkMoved(t *testing.T, c *harness.Cluster) {
 		}
 	}
 	for _, h := range c.Hosts {
-		harness.Exec(t, h, "sh", "-c", "! test -e /etc/ssl/pgrun/moving-to-tls && ! grep -qs 'rest-' /etc/haproxy/haproxy.cfg")
+		harness.Exec(t, h, "sh", "-c",
+			"! test -e /etc/ssl/pgrun/moving-to-tls && ! grep -qs 'rest-' /etc/haproxy/haproxy.cfg")
 	}
 }
 
@@ -226,7 +227,7 @@ func TestMoveToTLSWithStandby(t *testing.T) {
 	c.Site(t).Want(t, 0)
 	c.Site(t).WantUnchanged(t, len(c.Hosts))
 	c.RewriteInventory(t, "members: false", "members: true")
-	for _, point := range []string{"restart of etcd.service ends", "restart Patroni, without PostgreSQL ends", "peer URLs"} {
+	for _, point := range []string{"restart of etcd.service ends", "without PostgreSQL ends", "peer URLs"} {
 		killer := harness.Killer{Hit: map[string]bool{}, Only: point}
 		if r, at := killer.Run(t, true, "site.yml", "-i", c.Inventory()); at == "" {
 			t.Fatalf("the run has ended before %q: %q", point, r.Want(t, 0).Changes())

@@ -112,7 +112,8 @@ func probeFor(port uint16) probe {
 
 func tryPorts(t *testing.T, c *harness.Cluster) {
 	for _, h := range c.Hosts {
-		for line := range strings.Lines(harness.Exec(t, h, "ss", "--no-header", "--listening", "--numeric", "--tcp", "--udp")) {
+		sockets := harness.Exec(t, h, "ss", "--no-header", "--listening", "--numeric", "--tcp", "--udp")
+		for line := range strings.Lines(sockets) {
 			fields := strings.Fields(line)
 			at, err := netip.ParseAddrPort(strings.NewReplacer("*", "0.0.0.0", "%lo", "").Replace(fields[4]))
 			harness.Must(t, err)
@@ -231,8 +232,8 @@ WHERE relkind IN ('r', 'v', 'm') AND relname <> 'pg_settings' AND has_table_priv
 }
 
 func readAsNobody(t *testing.T, c *harness.Cluster) {
-	const script = `grep -rsa -D skip -m1 -e MARKED[-] -e 'BEGIN.*PRIVATE KEY' /etc /var/lib /var/log /var/spool /var/tmp /tmp \
-  /run /srv /home /root /usr/local /proc/[0-9]*/cmdline /proc/[0-9]*/environ
+	const script = `grep -rsa -D skip -m1 -e MARKED[-] -e 'BEGIN.*PRIVATE KEY' /etc /var/lib /var/log /var/spool \
+  /var/tmp /tmp /run /srv /home /root /usr/local /proc/[0-9]*/cmdline /proc/[0-9]*/environ
 journalctl -q; systemctl show '*'; true`
 	for _, h := range c.Hosts {
 		text := harness.Exec(t, h, "runuser", "-u", "nobody", "--", "sh", "-c", "("+script+") 2>/dev/null")

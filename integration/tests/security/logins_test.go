@@ -101,13 +101,14 @@ func TestRestoreRevivesNoLogin(t *testing.T) {
 	for role, password := range map[string]string{"app": leaked, "watcher": watcher, "Left' Us": "left"} {
 		wantLogin(t, c, role, password, false)
 	}
-	const rights = "SELECT rolsuper OR pg_has_role(oid, 'pg_read_all_data', 'MEMBER') FROM pg_roles WHERE rolname = 'admin'"
+	const rights = `SELECT rolsuper OR pg_has_role(oid, 'pg_read_all_data', 'MEMBER')
+		FROM pg_roles WHERE rolname = 'admin'`
 	if harness.SQL(t, db, rights) != "f" {
 		t.Error("admin has its former rights")
 	}
 
-	harness.Run(t, "restore.yml", "-i", c.Inventory(), "-e", harness.TimeTarget(moment), "-e", "roles=restored", "--check").
-		Want(t, harness.ExitWouldChange).WantMentions(t, "revoked since work again")
+	harness.Run(t, "restore.yml", "-i", c.Inventory(), "-e", harness.TimeTarget(moment), "-e", "roles=restored",
+		"--check").Want(t, harness.ExitWouldChange).WantMentions(t, "revoked since work again")
 	restore("-e", "roles=restored")
 	if harness.SQL(t, db, rights) != "t" {
 		t.Error("admin lacks its former rights, although they were asked for")

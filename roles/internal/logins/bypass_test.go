@@ -13,19 +13,25 @@ func TestBypassesBehindABalancer(t *testing.T) {
 		lines    []string
 		bypassed []int
 	}{
-		"one address is rejected":  {[]string{"host all bob 10.0.1.5/32 reject"}, []int{0}},
-		"with its twin":            {[]string{"host all bob 10.0.1.5/32 reject", "host all bob 10.0.0.21/32 reject"}, nil},
-		"a twin for another role":  {[]string{"host all all 10.0.1.5/32 reject", "host all bob 10.0.0.21/32 reject"}, []int{0}},
+		"one address is rejected": {[]string{"host all bob 10.0.1.5/32 reject"}, []int{0}},
+		"with its twin":           {[]string{"host all bob 10.0.1.5/32 reject", "host all bob 10.0.0.21/32 reject"}, nil},
+		"a twin for another role": {
+			[]string{"host all all 10.0.1.5/32 reject", "host all bob 10.0.0.21/32 reject"}, []int{0},
+		},
 		"rejected everywhere":      {[]string{"host all bob 0.0.0.0/0 reject"}, nil},
 		"no client of the proxy":   {[]string{"host all bob 192.168.0.0/24 reject"}, nil},
 		"a certificate from there": {[]string{"hostssl app bob 10.0.1.0/24 cert"}, []int{0}},
 		"only from the proxy's network": {
 			[]string{"host all bob 10.0.0.0/24 scram-sha-256", "host all bob 0.0.0.0/0 reject"}, []int{1},
 		},
-		"only from another network": {[]string{"host all bob 10.0.1.0/24 scram-sha-256", "host all bob 0.0.0.0/0 reject"}, nil},
-		"never reached":             {[]string{"host all all 10.0.0.0/8 scram-sha-256", "host all bob 10.0.1.5/32 reject"}, nil},
-		"TLS is required anyway":    {[]string{"hostnossl all all 10.0.1.0/24 reject"}, nil},
-		"a group":                   {[]string{"host all +staff 10.0.1.0/24 reject"}, []int{0}},
+		"only from another network": {
+			[]string{"host all bob 10.0.1.0/24 scram-sha-256", "host all bob 0.0.0.0/0 reject"}, nil,
+		},
+		"never reached": {
+			[]string{"host all all 10.0.0.0/8 scram-sha-256", "host all bob 10.0.1.5/32 reject"}, nil,
+		},
+		"TLS is required anyway": {[]string{"hostnossl all all 10.0.1.0/24 reject"}, nil},
+		"a group":                {[]string{"host all +staff 10.0.1.0/24 reject"}, []int{0}},
 	} {
 		var p Policy
 		for _, line := range c.lines {

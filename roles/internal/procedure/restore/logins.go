@@ -44,15 +44,16 @@ SET log_min_duration_statement = -1;
 SET log_min_error_statement = 'panic';
 SET client_min_messages = error;
 BEGIN;
-CREATE TABLE pg_temp.today AS SELECT r.rolname, r.rolpassword, r.rolcanlogin, r.rolvaliduntil, r.rolconnlimit, r.rolsuper,
-    r.rolinherit, r.rolcreaterole, r.rolcreatedb, r.rolreplication, r.rolbypassrls
+CREATE TABLE pg_temp.today AS SELECT r.rolname, r.rolpassword, r.rolcanlogin, r.rolvaliduntil, r.rolconnlimit,
+    r.rolsuper, r.rolinherit, r.rolcreaterole, r.rolcreatedb, r.rolreplication, r.rolbypassrls
   FROM pg_catalog.json_populate_recordset(NULL::pg_catalog.pg_authid, :'roles') r;
 CREATE TABLE pg_temp.revoked AS SELECT parent, child, grantor FROM (
   SELECT pg_catalog.pg_get_userbyid(roleid) AS parent, pg_catalog.pg_get_userbyid(member) AS child, grantor
   FROM pg_catalog.pg_auth_members) g
   WHERE EXISTS (SELECT FROM pg_temp.today WHERE rolname OPERATOR(pg_catalog.=) parent)
     AND EXISTS (SELECT FROM pg_temp.today WHERE rolname OPERATOR(pg_catalog.=) child)
-    AND NOT EXISTS (SELECT FROM pg_catalog.json_to_recordset(:'memberships') AS (parent pg_catalog.name, child pg_catalog.name)
+    AND NOT EXISTS (SELECT FROM pg_catalog.json_to_recordset(:'memberships')
+      AS (parent pg_catalog.name, child pg_catalog.name)
       WHERE parent OPERATOR(pg_catalog.=) g.parent AND child OPERATOR(pg_catalog.=) g.child);
 SELECT pg_catalog.format(CASE WHEN :SERVER_VERSION_NUM OPERATOR(pg_catalog.<) 160000 THEN 'REVOKE %I FROM %I'
   ELSE 'REVOKE %I FROM %I GRANTED BY %I CASCADE' END, parent, child, pg_catalog.pg_get_userbyid(grantor))
@@ -66,7 +67,8 @@ WITH changed AS (UPDATE pg_catalog.pg_authid a
   RETURNING a.rolname
 ), locked AS (UPDATE pg_catalog.pg_authid a
   SET rolcanlogin = false
-  WHERE oid OPERATOR(pg_catalog.>=) 16384 AND rolcanlogin AND NOT :'own'::pg_catalog.jsonb OPERATOR(pg_catalog.?) rolname
+  WHERE oid OPERATOR(pg_catalog.>=) 16384 AND rolcanlogin
+    AND NOT :'own'::pg_catalog.jsonb OPERATOR(pg_catalog.?) rolname
     AND NOT EXISTS (SELECT FROM pg_temp.today t WHERE t.rolname OPERATOR(pg_catalog.=) a.rolname)
   RETURNING rolname)
 SELECT pg_catalog.json_build_object('locked', ARRAY(SELECT rolname FROM locked ORDER BY 1),
