@@ -150,7 +150,8 @@ func TestRestoreReportsWhatIsLost(t *testing.T) {
 	c.Given = map[string]string{"time": time.Now().Add(-150 * time.Minute).UTC().Format(time.RFC3339)}
 	const want = "after that point (the last 2 h 30 min so far)"
 	target, steps := c.Target(t, "db1", "pgbackrest", h, true)
-	if err := c.Action(t, "db1", "pgbackrest", "restorable").Do(t.Context(), target); err != nil || len(steps.Planned()) != 2 || !strings.Contains(steps.Planned()[0].Done, want) {
+	if err := c.Action(t, "db1", "pgbackrest", "restorable").Do(t.Context(), target); err != nil ||
+		len(steps.Planned()) != 3 || !strings.Contains(steps.Planned()[0].Done, want) {
 		t.Errorf("%v, %v", err, steps.Planned())
 	}
 	h.Say("", "pgbackrest", "restore")
@@ -262,7 +263,9 @@ func TestRestoreBeyondTheArchive(t *testing.T) {
 		if x.refused != "" && (!runner.IsRefused(err) || !strings.Contains(err.Error(), x.refused)) || x.refused == "" && err != nil {
 			t.Errorf("%+v: %v", x, err)
 		}
-		if x.refused == "" && (len(steps.Planned()) != 2 || strings.Contains(steps.Planned()[0].Done, "fails if") != (x.plan != "") || !strings.Contains(steps.Planned()[0].Done, x.plan)) {
+		if x.refused == "" && (len(steps.Planned()) != 3 ||
+			strings.Contains(steps.Planned()[0].Done, "fails if") != (x.plan != "") ||
+			!strings.Contains(steps.Planned()[0].Done, x.plan)) {
 			t.Errorf("%+v: %v", x, steps.Planned())
 		}
 	}

@@ -19,8 +19,7 @@ const readStatementsSchema = `SELECT pg_catalog.to_json(coalesce((SELECT nspname
 
 // withPasswords selects the commands that set a password or a connection string, whose constants are not normalized.
 const withPasswords = ` FROM :"schema".pg_stat_statements
-  WHERE query OPERATOR(pg_catalog.~*) '\m(create|alter)\s+(role|user|group|subscription|server)\M.*\mpassword\M';
-`
+  WHERE query OPERATOR(pg_catalog.~*) '\m(create|alter)\s+(role|user|group|subscription|server)\M.*\mpassword\M'`
 
 // ForgetPasswords removes from pg_stat_statements what it has kept from before track_utility was off.
 func ForgetPasswords(ctx context.Context, t *runner.Target) error {
@@ -35,11 +34,12 @@ func ForgetPasswords(ctx context.Context, t *runner.Target) error {
 			return nil, nil // the member may be restarting; the next run looks again
 		}
 		count, values := 0, map[string]string{"schema": schema}
-		err := server.Query(ctx, r, "postgres", "SELECT pg_catalog.count(*)"+withPasswords, values, &count)
+		err := server.Query(ctx, r, "postgres", "SELECT pg_catalog.count(*)"+withPasswords+";\n", values, &count)
 		if err != nil || count == 0 {
 			return nil, err
 		}
-		const reset = `SELECT :"schema"."pg_stat_statements_reset"(userid, dbid, queryid)` + withPasswords
+		const reset = `SELECT pg_catalog.format('SELECT %I.pg_stat_statements_reset(%L, %L, %L)', :'schema',
+  userid, dbid, queryid)` + withPasswords + " \\gexec\n"
 		return &modules.Change{
 			Label: modules.VerbRemove.Of(name).Because(fmt.Sprint(count)), Summary: fmt.Sprint(count, " are removed"),
 			Apply: func(ctx context.Context, h modules.Host) error {
