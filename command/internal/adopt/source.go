@@ -16,6 +16,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
 	"github.com/pgrun/pgrun/internal/pg/pgclient"
+	"github.com/pgrun/pgrun/internal/pg/pguri"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
@@ -226,11 +227,11 @@ func (a Address) explainError(l pgclient.Login, err error) string {
 	case errors.Is(err, pgclient.ErrNoPassword):
 		next = "put the password in ~/.pgpass, PGPASSWORD or the URI"
 	case errors.Is(err, pgclient.ErrNoTLS):
-		next = "set `ssl = on` on the source, or use sslmode=prefer in the URI"
+		next = "set `ssl = on` on the source; or, to do without encryption, add ?sslmode=prefer to the URI"
 	case errors.Is(err, pgclient.ErrNoCA):
 		next = "put the source's CA certificate in " + a.caPath + ", or name its file with sslrootcert"
-	case strings.Contains(err.Error(), "channel binding"):
-		next = "the source must use TLS and scram-sha-256 for channel_binding=require; or use sslmode=verify-full instead"
+	case pguri.AdviseOnSecurity(err) != "":
+		next = pguri.AdviseOnSecurity(err)
 	}
 	return fmt.Sprintf("  %s, port %d, database %q: %v\n  next: %s", l.Host, l.Port, l.Database, err,
 		next+importer.ExplainIAM(err))

@@ -25,7 +25,7 @@ type Address struct {
 	login  pgclient.Login // without the host
 	caPath string         // value of sslrootcert
 
-	hasSystemCA bool
+	hasSystemCA, isBindingImplied bool
 }
 
 // uriForm captures the user, the password, the hosts, the database and the options.
@@ -43,7 +43,7 @@ func Parse(uri string) (Address, error) {
 	if err != nil {
 		return Address{}, err
 	}
-	var a Address
+	a := Address{isBindingImplied: security.IsBindingImplied}
 	if a.source, err = cluster.ParseSource("postgresql://" + parts[3]); err != nil {
 		return Address{}, err
 	}
@@ -139,10 +139,12 @@ func (a Address) formatImportURI(user string) string {
 		options = []string{"sslmode=" + mode, "sslrootcert=" + pguri.SystemCA}
 	case strings.HasPrefix(mode, "verify"), mode == "require" && a.login.CA != nil:
 		options = []string{"sslmode=" + mode, "sslrootcert=CA_FILE_ON_THE_MEMBERS"}
-	case mode == "require", mode == "disable":
+	case mode == "allow":
+		options = []string{"sslmode=prefer"}
+	case !a.isBindingImplied:
 		options = []string{"sslmode=" + mode}
 	}
-	if a.login.ChannelBinding != "" {
+	if a.login.ChannelBinding != "" && !a.isBindingImplied {
 		options = append(options, "channel_binding="+a.login.ChannelBinding)
 	}
 	return strings.TrimSuffix(uri+"?"+strings.Join(options, "&"), "?")
@@ -153,7 +155,7 @@ func (a Address) listStandbyLacks() (lacks []string) {
 	if a.login.SSLMode == "verify-ca" || a.login.SSLMode == "require" && a.login.CA != nil {
 		lacks = append(lacks, "verify-ca")
 	}
-	if a.login.ChannelBinding == "require" {
+	if a.login.ChannelBinding == "require" && !a.isBindingImplied {
 		lacks = append(lacks, "channel_binding")
 	}
 	return lacks

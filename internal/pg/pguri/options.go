@@ -27,6 +27,7 @@ ssl_max_protocol_version require_auth requirepeer gssencmode`
 // Security is what the options of a URI demand of a connection.
 type Security struct {
 	SSLMode, SSLRootCert, ChannelBinding string
+	IsBindingImplied                     bool // no option has asked for it
 
 	needsTLS bool
 }
@@ -57,7 +58,8 @@ func (s *Security) Set(name, value string) error {
 	return nil
 }
 
-// Complete sets the default of SSLMode, and rejects options that contradict each other.
+// Complete sets the defaults, and rejects options that contradict each other. A connection is encrypted, and the server
+// proves by channel binding that it knows the password, unless the options have a CA for that, or decline.
 func (s *Security) Complete() error {
 	if !slices.Contains([]string{"", "disable", "prefer", "require"}, s.ChannelBinding) {
 		return errors.New("channel_binding must be disable, prefer or require")
@@ -67,7 +69,9 @@ func (s *Security) Complete() error {
 			return errors.New("sslrootcert=system needs sslmode=verify-full, since anybody can get such a certificate")
 		}
 	}
-	s.SSLMode = cmp.Or(s.SSLMode, "prefer")
+	if s.SSLMode = cmp.Or(s.SSLMode, "require"); s.SSLMode == "require" && s.SSLRootCert+s.ChannelBinding == "" {
+		s.ChannelBinding, s.IsBindingImplied = "require", true
+	}
 	if !s.needsTLS && s.ChannelBinding != "require" {
 		return nil
 	}
@@ -78,4 +82,17 @@ func (s *Security) Complete() error {
 		s.SSLMode = "require"
 	}
 	return nil
+}
+
+// AdviseOnSecurity returns what to do about a login that the defaults of Complete have prevented, or "".
+func AdviseOnSecurity(err error) string {
+	switch text := strings.ToLower(err.Error()); {
+	case strings.Contains(text, "refused tls"):
+		return "set `ssl = on` on the source; or, to send the rows unencrypted, add ?sslmode=prefer to the URI"
+	case strings.Contains(text, "channel binding"), strings.Contains(text, "channel_binding"):
+		return "pgrun cannot tell that this is the right server. Let the role log in by scram-sha-256, with a password " +
+			"that is stored that way; or add ?sslmode=verify-full&sslrootcert=FILE to the URI; or, to do without that " +
+			"check, ?channel_binding=disable"
+	}
+	return ""
 }
