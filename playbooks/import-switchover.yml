@@ -15,7 +15,7 @@
 - name: what is in the way # title: check that the cluster can take over
   hosts: postgres
   any_errors_fatal: true
-  roles: [{role: patroni, action: import-switchable, with: [finish, keyless, recopy, ignore]}]
+  roles: [{role: patroni, action: import-switchable, with: [finish, keyless, recopy, accept, ignore]}]
 - name: the cluster takes over # title: switch over to the cluster
   hosts: postgres
   any_errors_fatal: true

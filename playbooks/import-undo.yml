@@ -14,7 +14,7 @@
 - name: what is in the way # title: check that the source can take over
   hosts: postgres
   any_errors_fatal: true
-  roles: [{role: patroni, action: import-undoable, with: [keyless, recopy, ignore]}]
+  roles: [{role: patroni, action: import-undoable, with: [keyless, recopy, accept, ignore]}]
 - name: the source takes over # title: switch back to the source
   hosts: postgres
   any_errors_fatal: true

@@ -18,7 +18,7 @@
   roles:
     - role: patroni
       action: import-check
-      with: [from, databases, exclude_schemas, exclude_extensions, rehearse, keyless, recopy, ignore]
+      with: [from, databases, exclude_schemas, exclude_extensions, rehearse, keyless, recopy, accept, ignore]
 - name: every member can follow # title: check that every member can follow the source
   hosts: postgres
   any_errors_fatal: true

@@ -8,6 +8,7 @@ const (
 	ImportSlotLost            Code = "import-slot-lost"
 	ImportSlotNearLimit       Code = "import-slot-near-limit"
 	ImportSourceUnreachable   Code = "import-source-unreachable"
+	ImportSourceWritten       Code = "import-source-written"
 	ImportSubscriptionFailing Code = "import-subscription-failing"
 	ImportUnfinished          Code = "import-unfinished"
 )

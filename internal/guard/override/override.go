@@ -44,14 +44,18 @@ func (r *Risks) Add(o *runner.Observer, opt Option, risk *runner.Refusal) {
 		r.warnings = append(r.warnings, "accepted by -e "+opt.Variable+"="+opt.Value+": "+describeRisk(risk))
 		return
 	}
+	r.Refuse(o, opt.Variable, []string{opt.Value}, risk)
+}
+
+// Refuse records a risk that the run has not accepted, and that needs all the given values of a variable.
+func (r *Risks) Refuse(o *runner.Observer, variable string, values []string, risk *runner.Refusal) {
 	r.open.risks = append(r.open.risks, risk)
 	// The offer repeats the values that are given, since another -e replaces the variable.
-	for value := range strings.SplitSeq(o.Given[opt.Variable], ",") {
+	for _, value := range append(strings.Split(o.Given[variable], ","), values...) {
 		if value != "" && value != "false" {
-			r.open.addOption(Option{opt.Variable, value})
+			r.open.addOption(Option{variable, value})
 		}
 	}
-	r.open.addOption(opt)
 }
 
 // Err returns one refusal with all risks that are not accepted, or nil. A gate, which cannot warn, returns it.

@@ -3,6 +3,8 @@ package importer
 import (
 	"context"
 	"encoding/json"
+	"fmt"
+	"strings"
 )
 
 const selectHasCron = "SELECT true FROM pg_catalog.pg_extension WHERE extname OPERATOR(pg_catalog.=) 'pg_cron'"
@@ -13,9 +15,9 @@ type cronAccess struct{ Exists, SeesAll bool }
 func (s *session) readCronAccess(ctx context.Context) (cronAccess, error) {
 	return queryRow[cronAccess](ctx, s, `SELECT true AS "exists", pg_catalog.has_schema_privilege(relnamespace, 'USAGE')
     AND pg_catalog.has_table_privilege(oid, 'SELECT') AND NOT pg_catalog.row_security_active(oid) AS seesAll
-FROM pg_catalog.pg_class WHERE relname OPERATOR(pg_catalog.=) 'job'
+FROM pg_catalog.pg_class WHERE relname OPERATOR(pg_catalog.=) ANY ('{job,job_run_details}')
     AND relnamespace OPERATOR(pg_catalog.=) pg_catalog.to_regnamespace('cron')
-  AND EXISTS (`+selectHasCron+")")
+  AND EXISTS (`+selectHasCron+") ORDER BY 2")
 }
 
 // copyAccess copies the roles, and the database's owner, privileges, settings and jobs. The database stays blocked.
@@ -83,6 +85,9 @@ func (l *link) copyJobs(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := l.copyJobHistory(ctx); err != nil {
+		return err
+	}
 	const columns = "jobid, schedule, command, database, active, jobname"
 	target := "cron.job (" + columns + ", nodeport, username)"
 	return l.local.exec(ctx, "DELETE FROM cron.job", factJobs.formatDelete(),
@@ -90,6 +95,22 @@ func (l *link) copyJobs(ctx context.Context) error {
 			", coalesce(pg_catalog.json_extract_path_text("+literal(string(names))+", username), username)"+
 			" FROM pg_catalog.json_populate_recordset(NULL::cron.job, "+literal(jobs)+")",
 		"SELECT pg_catalog.setval('cron.jobid_seq', pg_catalog.max(jobid)) FROM cron.job", suspendJobs)
+}
+
+// copyJobHistory copies the log of the jobs' runs. It is not verified, since pg_cron goes on writing to it.
+func (l *link) copyJobHistory(ctx context.Context) error {
+	history := table{Name: "cron.job_run_details", Extension: "pg_cron", Writable: strings.Fields(
+		"jobid runid job_pid database username command status return_message start_time end_time")}
+	exists, err := l.source.queryBool(ctx, "SELECT pg_catalog.to_regclass('cron.job_run_details') IS NOT NULL")
+	if !exists || l.Operation == Rehearse || l.received == nil { // the schema is still being restored
+		return err
+	}
+	l.received[history.Name] = history
+	if err := l.reloadTable(ctx, history); err != nil {
+		return fmt.Errorf("%s: %w", history.Name, err)
+	}
+	return l.local.exec(ctx, `SELECT pg_catalog.setval('cron.runid_seq', pg_catalog.max(runid))
+  FROM cron.job_run_details`)
 }
 
 // suspendJobs deactivates pg_cron's jobs, and records how to activate them.

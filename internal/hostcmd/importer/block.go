@@ -22,6 +22,8 @@ type access struct {
 	// NeedsWrites is set in a pgrun cluster for the databases of its test writes and of pg_cron, whose launcher would
 	// keep failing.
 	NeedsWrites bool
+	// HasTransactionTimeout is set from PostgreSQL 17 on.
+	HasTransactionTimeout bool
 }
 
 type connectGrant struct {
@@ -29,9 +31,9 @@ type connectGrant struct {
 	IsGrantable bool
 }
 
-// isServiceRole is a condition on pg_roles. Such a role writes no table.
-const isServiceRole = `rolname OPERATOR(pg_catalog.=) ANY
-    ('{pgrun_import,pgrun_probe,pgrun_monitor,pgbouncer,rewind_user}')`
+// isServiceRole is a condition on pg_roles. Only in a pgrun cluster do these names say that a role writes no table.
+const isServiceRole = `(pg_catalog.to_regrole('pgrun_probe') IS NOT NULL
+    AND rolname OPERATOR(pg_catalog.=) ANY ('{pgrun_import,pgrun_probe,pgrun_monitor,pgbouncer,rewind_user}'))`
 
 const selectCanSuspendJobs = selectHasCron + " AND pg_catalog.current_setting('is_superuser')::pg_catalog.bool"
 
@@ -51,6 +53,7 @@ func (s *session) readAccess(ctx context.Context) (access, error) {
     WHERE rolname OPERATOR(pg_catalog.=) session_user OR `+isServiceRole+`) AS exempt,
   (SELECT setconfig FROM pg_catalog.pg_db_role_setting WHERE setdatabase OPERATOR(pg_catalog.=) d.oid
     AND setrole OPERATOR(pg_catalog.=) 0) AS settings,
+  pg_catalog.current_setting('transaction_timeout', true) IS NOT NULL AS hasTransactionTimeout,
   (datname OPERATOR(pg_catalog.=) 'postgres' OR (`+selectIsCronDatabase+`))
     AND pg_catalog.to_regrole('pgrun_probe') IS NOT NULL AS needsWrites
 FROM pg_catalog.pg_database d WHERE datname OPERATOR(pg_catalog.=) pg_catalog.current_database()`)
@@ -89,7 +92,11 @@ func (a access) planBlock() (statements []string, unblock facts) {
 	if a.isBlocked() {
 		return statements, unblock
 	}
-	settings := facts{"application_name": BlockMark}
+	// A subscription's workers get the database's settings. These would end them, or have them read values otherwise.
+	settings := facts{"application_name": BlockMark, "lock_timeout": "0", "xmloption": "content", "array_nulls": "on"}
+	if a.HasTransactionTimeout {
+		settings["transaction_timeout"] = "0"
+	}
 	if !a.NeedsWrites {
 		settings["default_transaction_read_only"] = "on"
 	}
@@ -173,7 +180,8 @@ func (s *session) unblockConnections(ctx context.Context) error {
 	for i := range statements {
 		statements[i] = unlessGone(statements[i])
 	}
-	return s.exec(ctx, append(statements, factUnblock.formatDelete(), factJobs.formatDelete())...)
+	return s.exec(ctx, append(statements, factUnblock.formatDelete(), factJobs.formatDelete(),
+		factFence.formatDelete())...)
 }
 
 // client is a session that could write.
@@ -183,25 +191,31 @@ type client struct {
 	CanBeEnded bool
 	// IsPrivileged is set if the block does not keep its role out.
 	IsPrivileged bool
-	// IsPassing is set for a short session of a pgrun cluster's own checks.
+	// IsPassing is set for a background worker, and for a short session of a pgrun cluster's own checks.
 	IsPassing bool
 }
 
-// listClients leaves out the sessions of the import, of Patroni, of pgrun's services and of a vendor.
+// listClients returns the sessions that can write, and the background workers that are writing. A WAL sender runs no
+// statement while it streams. A vendor's superuser that nobody can end or keep out is left to proveFence.
 func (s *session) listClients(ctx context.Context) ([]client, error) {
 	all, err := queryRows[client](ctx, s, `SELECT pid::pg_catalog.text, rolname AS role,
   NOT rolsuper OR pg_catalog.current_setting('is_superuser')::pg_catalog.bool AS canBeEnded,
-  pg_catalog.pg_has_role(r.oid, session_user, 'USAGE') AS isPrivileged,
-  is_admin AND pg_catalog.now() OPERATOR(pg_catalog.-) backend_start OPERATOR(pg_catalog.<) '10 s' AS isPassing
+  is_session AND pg_catalog.pg_has_role(r.oid, session_user, 'USAGE') AS isPrivileged,
+  NOT is_session OR is_admin
+    AND pg_catalog.now() OPERATOR(pg_catalog.-) backend_start OPERATOR(pg_catalog.<) '10 s' AS isPassing
 FROM pg_catalog.pg_stat_activity JOIN pg_catalog.pg_roles r ON r.oid OPERATOR(pg_catalog.=) usesysid,
-LATERAL (SELECT rolsuper AND client_addr IS NULL AND pg_catalog.to_regrole('pgrun_probe') IS NOT NULL AS is_admin) a
-WHERE datname OPERATOR(pg_catalog.=) pg_catalog.current_database() AND coalesce(backend_type,
-    'pg_cron') OPERATOR(pg_catalog.=) ANY ('{client backend,pg_cron}')
-  AND NOT (rolname OPERATOR(pg_catalog.=) session_user AND application_name OPERATOR(pg_catalog.=) 'pgrun_import')
-  AND NOT (datname OPERATOR(pg_catalog.=) 'postgres' AND (is_admin OR pg_catalog.starts_with(application_name,
-    'Patroni')))
+LATERAL (SELECT pg_catalog.to_regrole('pgrun_probe') IS NOT NULL AND rolsuper AND client_addr IS NULL AS is_admin,
+  coalesce(backend_type, 'pg_cron') OPERATOR(pg_catalog.=) ANY ('{client backend,pg_cron,walsender}') AS is_session) a
+WHERE datname OPERATOR(pg_catalog.=) pg_catalog.current_database()
+  AND (is_session OR backend_xid IS NOT NULL
+    AND backend_type OPERATOR(pg_catalog.!~) '^(logical replication|pg_cron launcher)')
+  AND NOT EXISTS (SELECT FROM pg_catalog.pg_replication_slots WHERE active_pid OPERATOR(pg_catalog.=) pid)
+  AND NOT (rolname OPERATOR(pg_catalog.=) session_user AND (application_name OPERATOR(pg_catalog.=) 'pgrun_import'
+    OR backend_type OPERATOR(pg_catalog.=) 'walsender'))
+  AND NOT (datname OPERATOR(pg_catalog.=) 'postgres' AND (is_admin OR rolsuper
+    AND pg_catalog.starts_with(application_name, 'Patroni')))
   AND NOT `+isServiceRole)
-	return filter(all, func(c client) bool { return !IsVendorRole(c.Role) }), err
+	return filter(all, func(c client) bool { return c.CanBeEnded || !IsVendorRole(c.Role) }), err
 }
 
 func listClientRoles(clients []client) []string {

@@ -25,8 +25,11 @@ func (t *task) checkStep(ctx context.Context) error {
 	if err := t.checkNewDatabases(ctx); err != nil {
 		return err
 	}
-	if t.IsReverse {
-		return nil
+	if t.IsReverse { // a rollback would overwrite such writes
+		return t.forAll(func(l *link, ctx context.Context) error { return l.forward().refuseUnfenced(ctx) })(ctx)
+	}
+	if err := t.forAll((*link).checkRestrictions, (*link).checkFunctions)(ctx); err != nil {
+		return err
 	}
 	return t.checkRollback(ctx)
 }
@@ -133,7 +136,7 @@ func (l *link) checkOutage(ctx context.Context) error {
 	}
 	l.warnNamed("clients use "+l.database+" as roles that the new cluster reserves, so they need other ones",
 		filter(listClientRoles(filter(clients, func(c client) bool { return !c.IsPassing })), IsOwnRole))
-	return nil
+	return l.announceViews(ctx)
 }
 
 // IgnoreRollback is the value of -e ignore that accepts a switchover without reverse replication.

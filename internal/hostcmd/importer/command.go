@@ -28,6 +28,10 @@ const (
 // WorkCommand does it.
 const PrepareTakeover Operation = "salvage"
 
+// ProveFence shows that the side which a handover has blocked has had no write since. InspectCommand only looks;
+// WorkCommand also has later writes recorded.
+const ProveFence Operation = "prove"
+
 // The operations of WorkCommand.
 const (
 	Rehearse          Operation = "rehearse"    // is a Preflight that also tries the import on a scratch server
@@ -56,6 +60,7 @@ type Request struct {
 	LeftOut                         []string // the databases that the preflight check has named as such
 	Excluded                        Exclusions
 	Keyless                         string
+	Accepted                        []string // the values of -e accept, in this run and in earlier ones
 	// HasPassword are the roles whose passwords the inventory sets.
 	HasPassword []string
 	Inventory   Inventory
@@ -85,6 +90,7 @@ type Obstacle struct {
 	What   string
 	Fix    string `json:"Cure"`
 	Ignore string // the value of -e ignore that accepts it; "" if none does
+	Accept string // or those of -e accept, with commas
 }
 
 // Reply is the outcome of an operation.
@@ -183,7 +189,7 @@ type step func(context.Context) error
 func (t *task) findStep() step {
 	if t.isReadOnly {
 		return map[Operation]step{Preflight: t.runPreflight, CheckStep: t.checkStep,
-			PrepareTakeover: t.prepareTakeover}[t.Operation]
+			PrepareTakeover: t.prepareTakeover, ProveFence: t.proveFence}[t.Operation]
 	}
 	return map[Operation]step{
 		Publish: t.forAll((*link).createPublication, (*link).awaitTransactions), Copy: t.copyAll,
@@ -191,6 +197,7 @@ func (t *task) findStep() step {
 		Drain: t.drain, UnblockSender: t.forAll((*link).unblockSender),
 		ActivateReceiver: t.activateReceiver, ResumeReplication: t.resumeReplication,
 		Unsubscribe: t.forAll((*link).unsubscribe), Unpublish: t.forAll((*link).unpublish), Remove: t.remove,
+		ProveFence: t.proveFence,
 	}[t.Operation]
 }
 

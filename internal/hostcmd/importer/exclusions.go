@@ -74,6 +74,14 @@ func (t *task) checkExclusions(ctx context.Context) error {
 		schemas, extensions = subtract(schemas, found.Schemas), subtract(extensions, found.Extensions)
 		l.warnNamed("these schemas of "+l.database+" are left out", intersect(found.Schemas, t.Excluded.Schemas))
 		l.warnNamed("these extensions of "+l.database+" are left out", filter(found.Extensions, t.Excluded.HasExtension))
+		vendors := subtract(filter(found.Extensions, IsVendorExtension), t.Excluded.Extensions)
+		filled, err := l.source.queryFacts(ctx, "SELECT c.oid::pg_catalog.regclass AS name, extname AS value FROM "+
+			filledTables+" AND extname OPERATOR(pg_catalog.=) ANY ("+literals(vendors)+")")
+		if err != nil {
+			return err
+		}
+		l.requireAccepted("the vendor's extensions of "+l.database+" have rows, which would stay behind", filled,
+			"export those that you need")
 	}
 	t.refuseNamed("", "no imported database has these schemas", schemas, "correct -e exclude_schemas")
 	t.refuseNamed("", "no imported database has these extensions", extensions, "correct -e exclude_extensions")

@@ -2,14 +2,31 @@ package importer
 
 import (
 	"context"
-	"fmt"
 	"slices"
+
+	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
 const selectExtensions = "SELECT extname FROM pg_catalog.pg_extension"
 
-func (s *session) readExtensionVersions(ctx context.Context) (facts, error) {
-	return s.queryFacts(ctx, "SELECT extname AS name, extversion AS value FROM pg_catalog.pg_extension")
+// listUpdatedExtensions describes the extensions that have another version in the new cluster, by their names.
+func (l *link) listUpdatedExtensions(ctx context.Context) (facts, error) {
+	there, here, err := readBoth(ctx, l, func(s *session, ctx context.Context) (facts, error) {
+		return s.queryFacts(ctx, "SELECT extname AS name, extversion AS value FROM pg_catalog.pg_extension")
+	})
+	updated := facts{}
+	for name, version := range there {
+		if here[name] != "" && here[name] != version {
+			updated[name] = name + " " + version + " to " + here[name]
+		}
+	}
+	return updated, err
+}
+
+// listExcludedExtensions returns an array of the source's extensions whose objects are not compared.
+func (l *link) listExcludedExtensions(ctx context.Context) (string, error) {
+	all, err := l.source.queryList(ctx, selectExtensions)
+	return literals(append(filter(all, l.Excluded.HasExtension), "pg_cron")), err
 }
 
 // prepareExtensions creates the extensions whose newer version has moved to pg_catalog, as pg_cron has.
@@ -47,33 +64,65 @@ WHERE installed_version IS NULL AND requires IS NULL AND schema OPERATOR(pg_cata
 	return nil
 }
 
-// matchExtensionTables drops from the work the tables that only the sending side's version of an extension has. It
-// refuses if the import would lose rows by that.
+// matchExtensionTables chooses which rows of the extensions' tables are copied, and drops the others from the work.
 func (l *link) matchExtensionTables(ctx context.Context) error {
-	isMissing := func(t table) bool { return t.Extension != "" && l.received[t.Name].Name == "" }
-	for _, t := range filter(l.unreplicated, isMissing) {
-		hasRows, err := l.from.queryBool(ctx, "SELECT EXISTS (SELECT FROM "+quoteRelation(t.Name)+" "+t.Condition+")")
-		if err != nil {
-			return err
-		}
-		from, to, err := readBoth(ctx, l, (*session).readExtensionVersions)
-		if err != nil {
-			return err
-		}
-		what := fmt.Sprintf("%s %s keeps rows in %s of %s, but %s has no such table to copy them into", t.Extension,
-			from[t.Extension], t.Name, l.database, l.to.name)
-		switch {
-		case !hasRows:
-		case to[t.Extension] == "":
-			l.refuse(what, "the extension "+t.Extension+" must exist on both sides")
-		case l.name == Reverse:
-			l.warn(what)
+	var kept []table
+	unreadable, missing := facts{}, facts{}
+	for _, t := range l.unreplicated {
+		var err error
+		switch received, exists := l.received[t.Name]; {
+		case t.Extension == "":
+			kept = append(kept, t)
+		case !t.IsReadable || t.HasPolicy || exists && (!received.IsReadable || received.HasPolicy):
+			unreadable[t.Name] = t.Extension
+		case !exists:
+			var hasRows bool
+			if hasRows, err = l.from.queryBool(ctx, "SELECT true FROM ONLY "+quoteRelation(t.Name)+" LIMIT 1"); hasRows {
+				missing[t.Name] = t.Extension + " " + t.Version
+			}
 		default:
-			l.refuse(what+" in version "+to[t.Extension], adviseOnExtension(t.Extension))
+			t, err = l.widenConditions(ctx, t, received)
+			kept = append(kept, t)
+		}
+		if err != nil {
+			return err
 		}
 	}
-	l.unreplicated = slices.DeleteFunc(l.unreplicated, isMissing)
+	l.unreplicated = kept
+	l.requireReadable(unreadable)
+	l.requireAccepted("extensions of "+l.database+" keep rows in tables that they do not have on "+l.to.name+
+		", so those rows would stay behind", missing, "if a table was added to its extension, make it an ordinary one "+
+		"with ALTER EXTENSION ... DROP TABLE; otherwise bring the extension to the same version with ALTER EXTENSION "+
+		"... UPDATE")
 	return nil
+}
+
+// isOfScript is a condition on a row. The transaction of an extension's script has also written these catalogs.
+const isOfScript = `xmin::pg_catalog.text OPERATOR(pg_catalog.=) ANY (SELECT xmin::pg_catalog.text
+  FROM pg_catalog.pg_extension
+  UNION SELECT xmin::pg_catalog.text FROM pg_catalog.pg_depend WHERE deptype OPERATOR(pg_catalog.=) 'e')`
+
+// widenConditions has the whole table copied, unless that would only replace the rows that one version of the
+// extension has come with by those of another.
+func (l *link) widenConditions(ctx context.Context, sent, received table) (_ table, err error) {
+	isWhole := sent.Version == received.Version || (sent.Condition == noRows) != (received.Condition == noRows)
+	if rows := "SELECT ctid::pg_catalog.text FROM ONLY " + quoteRelation(sent.Name); !isWhole && sent.Condition != "" {
+		isWhole, err = l.from.queryBool(ctx,
+			"SELECT EXISTS ("+rows+" WHERE NOT "+isOfScript+" EXCEPT "+rows+" "+sent.Condition+")")
+	}
+	if isWhole {
+		sent.Condition, received.Condition = "", ""
+		l.received[sent.Name] = received
+	}
+	return sent, err
+}
+
+// requireReadable takes the extensions of tables and sequences, by their names.
+func (l *link) requireReadable(unreadable facts) {
+	user := quote.Identifier(l.Source.User)
+	l.requireAccepted(user+" cannot read these tables and sequences of extensions in "+l.database+", so their data "+
+		"would stay behind", unreadable, "on the source: GRANT pg_read_all_data TO "+user+"; or grant it SELECT on them, "+
+		"and USAGE on their schemas")
 }
 
 func adviseOnExtension(name string) string {

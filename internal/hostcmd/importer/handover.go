@@ -51,13 +51,15 @@ func (t *task) limitOutage(ctx context.Context, do step) error {
 }
 
 func (t *task) drainBlocked(ctx context.Context) error {
-	if err := t.forAll((*link).endSessions, (*link).requireQuiet, (*link).awaitLastRows)(ctx); err != nil {
+	err := t.forAll((*link).endSessions, (*link).requireQuiet, (*link).locateFence, (*link).awaitLastRows)(ctx)
+	if err != nil {
 		return err
 	}
 	if err := t.copyLastRights(ctx); err != nil {
 		return err
 	}
-	return t.forAll((*link).copyUnreplicated, (*link).requireUnchanged, (*link).requireQuiet)(ctx)
+	return t.forAll((*link).reloadAmbiguous, (*link).copyUnreplicated, (*link).recordFence, (*link).requireUnchanged,
+		(*link).requireQuiet)(ctx)
 }
 
 func (l *link) blockSender(ctx context.Context) error { return l.from.blockConnections(ctx) }
@@ -77,7 +79,7 @@ func (l *link) awaitLastRows(ctx context.Context) error {
 	defer timer.Stop()
 	err := l.followMarker(moving, func() { timer.Reset(timeout) })
 	if errors.Is(context.Cause(moving), stalled) {
-		return l.blameSubscription(stalled)
+		return l.blameSubscription(ctx, stalled)
 	}
 	return err
 }

@@ -161,6 +161,10 @@ func TestDrain(t *testing.T) {
 			p.source.inOutage = facts{askedClients: `{"pid": "7", "canBeEnded": true}`}
 			p.source.failsOnce, p.watched["pg_terminate_backend('7')"] = "pg_terminate_backend", "kill"
 		}, "injected", blocked + ", source kill"},
+		"a session with a vendor's name": {func(p *fakePair) {
+			p.source.inOutage = facts{askedClients: `{"pid": "7", "role": "rds_app", "canBeEnded": true}`}
+			p.source.failsOnce, p.watched["pg_terminate_backend('7')"] = "pg_terminate_backend", "kill"
+		}, "injected", blocked + ", source kill"},
 		"with a rollback": {func(p *fakePair) {
 			p.request.HasRollback, p.local.answers["AS isActive"] = true, `{"isUsable": true, "isActive": true}`
 		}, "", "source enable, " + blocked},

@@ -2,6 +2,8 @@ package importer
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"maps"
 	"slices"
 	"strconv"
@@ -63,6 +65,15 @@ FROM (SELECT m.*, pg_catalog.lo_lseek64(pg_catalog.lo_open(oid, 262144), 0, 2) A
 // largeObjects are by OID.
 type largeObjects map[string]largeObject
 
+// digest stands for the contents of all.
+func (all largeObjects) digest() string {
+	sum := sha256.New()
+	for _, oid := range slices.Sorted(maps.Keys(all)) {
+		sum.Write([]byte(oid + all[oid].Digest))
+	}
+	return hex.EncodeToString(sum.Sum(nil))
+}
+
 func (l *link) listLargeObjects(ctx context.Context, s *session) (largeObjects, error) {
 	all := largeObjects{}
 	for after := "0"; ; l.progress.beat() {
@@ -86,7 +97,7 @@ func (l *link) copyLargeObjects(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if len(from)+len(to) == 0 {
+	if l.digests[largeObjectsEntry] = from.digest(); len(from)+len(to) == 0 {
 		return nil
 	}
 	roles, err := l.source.listRoles(ctx)

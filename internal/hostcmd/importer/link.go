@@ -21,10 +21,11 @@ type link struct {
 	received                 tablesByName
 	sourceSchema             *dump.Schema // nil unless a preflight check could read it
 	fingerprint              string       // of the schemas in which those were read
+	digests                  facts        // of what has been compared on the sending side, for factFence
 }
 
 func (t *task) newLink(database string) *link {
-	l := &link{task: t, database: database, name: Forward}
+	l := &link{task: t, database: database, name: Forward, digests: facts{}}
 	l.source, l.local = t.keep(t.describeSource(database)), t.keep(t.describeLocal(database))
 	l.from, l.to = l.source, l.local
 	if t.IsReverse {
@@ -36,7 +37,13 @@ func (t *task) newLink(database string) *link {
 // reverse returns the link from the new cluster to the source.
 func (l *link) reverse() *link {
 	return &link{task: l.task, database: l.database, source: l.source, local: l.local,
-		from: l.local, to: l.source, name: Reverse}
+		from: l.local, to: l.source, name: Reverse, digests: facts{}}
+}
+
+// forward returns the link from the source to the new cluster.
+func (l *link) forward() *link {
+	return &link{task: l.task, database: l.database, source: l.source, local: l.local,
+		from: l.source, to: l.local, name: Forward, digests: facts{}}
 }
 
 // readBoth reads the same thing on the sending and the receiving side.
@@ -82,14 +89,17 @@ const (
 	factIdentity factKind = "identity" // the statement that restores a table's replica identity
 	factUnblock  factKind = "bar"      // the statements that unblock connections
 	factJobs     factKind = "jobs"     // the statements that activate pg_cron's jobs
+	factWritten  factKind = "written"  // who has written to a table of a blocked database
 )
 
 // facts are values by name.
 type facts map[string]string
 
+func (f facts) listNames() []string { return slices.Sorted(maps.Keys(f)) }
+
 // listValues returns the values in the order of their names.
 func (f facts) listValues() []string {
-	return lists.Map(slices.Sorted(maps.Keys(f)), func(name string) string { return f[name] })
+	return lists.Map(f.listNames(), func(name string) string { return f[name] })
 }
 
 func (s *session) queryFacts(ctx context.Context, query string) (facts, error) {
@@ -112,7 +122,7 @@ func (s *session) readFacts(ctx context.Context, kind factKind) (facts, error) {
 
 // formatStore returns the statements that add or replace facts.
 func (kind factKind) formatStore(f facts) string {
-	names := slices.Sorted(maps.Keys(f))
+	names := f.listNames()
 	return kind.formatDeleteNamed(names) + `;
 INSERT INTO pgrun_import.facts
 SELECT ` + literal(string(kind)) + ", pg_catalog.unnest(" + literals(names) + "), pg_catalog.unnest(" +

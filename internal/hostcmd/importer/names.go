@@ -43,19 +43,23 @@ var (
 		`alloydb.*|azure_(pg_admin|superuser)|azuresu|_aiven.*|_do(db|admin).*|neon_(superuser|service)|cloud_admin|` +
 		`supabase_admin)$`)
 	// supabaseRole lacks anon, authenticated and service_role. Applications act as those, so they keep their attributes.
-	supabaseRole     = regexp.MustCompile(`^(supabase_.*|authenticator|dashboard_user|cli_login_.*|pgsodium_key.*)$`)
+	supabaseRole = regexp.MustCompile(`^(supabase_.*|authenticator|dashboard_user|cli_login_.*|pgsodium_key.*)$`)
+	vendorAdmin  = regexp.MustCompile(`^((rds|cloudsql|alloydb|cloud_|supabase_)admin|azure(su|_superuser)|` +
+		`_aiven.*|_do(db|admin).*)$`)
 	vendorAdminGroup = regexp.MustCompile(`^((rds_|cloudsql|alloydb|neon_)superuser|azure_pg_admin)$`)
 	vendorExtension  = regexp.MustCompile(`^(aws_.*|rds_.*|apg_.*|aurora_.*|pg_transport|log_fdw|google_.*|alloydb_.*|` +
 		`azure|azure_.*|pgaadauth|aiven_extras|neon|neon_.*)$`)
 )
 
-// IsVendorRole reports whether the name alone shows that a role belongs to a managed service. The sessions of such a
-// role write no application's rows.
+// IsVendorRole reports whether a name is one that a managed service gives its roles.
 func IsVendorRole(name string) bool { return vendorRole.MatchString(name) }
 
-// ListVendorRoles returns a managed service's roles, given all roles of a server. Some names are a vendor's only at
-// that vendor.
+// ListVendorRoles returns a managed service's roles, given all roles of a server. On a server without a service's
+// administrator, such a name means nothing.
 func ListVendorRoles(all []string) []string {
+	if !slices.ContainsFunc(all, vendorAdmin.MatchString) && !slices.ContainsFunc(all, IsVendorAdminGroup) {
+		return nil
+	}
 	isAzure, isSupabase := slices.Contains(all, "azure_pg_admin"), slices.Contains(all, "supabase_admin")
 	return filter(all, func(name string) bool {
 		return IsVendorRole(name) || isAzure && name == "replication" || isSupabase && supabaseRole.MatchString(name)

@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/pg/pguri"
 )
 
 // oldestSource is the first version that prints floats exactly, which the checksums need.
@@ -22,6 +24,7 @@ type server struct {
 	Slots, Senders int
 	Subscriptions  []string // the database of each enabled one
 	Tablespaces    []string
+	Timeouts       []string // the names of those that this version has
 	// Lacks are the predefined roles that the session would need.
 	Lacks      []string
 	HasPatroni bool
@@ -42,6 +45,7 @@ func (s *session) readServer(ctx context.Context) (server, error) {
     JOIN pg_catalog.pg_database d ON d.oid OPERATOR(pg_catalog.=) subdbid
     WHERE subenabled AND subname OPERATOR(pg_catalog.!~) '^pgrun_import') AS subscriptions,
   ARRAY(SELECT spcname FROM pg_catalog.pg_tablespace) AS tablespaces,
+  ARRAY(SELECT name FROM pg_catalog.pg_settings WHERE name OPERATOR(pg_catalog.~) '_timeout$') AS timeouts,
   ARRAY(SELECT name FROM pg_catalog.unnest(ARRAY['pg_monitor', 'pg_signal_backend']) name
     WHERE NOT pg_catalog.pg_has_role(name, 'USAGE')) AS lacks,
   EXISTS (SELECT FROM pg_catalog.pg_stat_activity WHERE pg_catalog.starts_with(application_name,
@@ -86,8 +90,8 @@ func (t *task) listRollbackLacks(source server) []string {
 func (t *task) runPreflight(ctx context.Context) error {
 	source := t.keep(t.describeSource(""))
 	if err := source.connect(ctx); err != nil {
-		t.refuse(err.Error(), "let every member connect to the source's primary as "+t.Source.User+
-			", with that role's password in the inventory, and not through a pooler"+ExplainIAM(err))
+		t.refuse(err.Error(), cmp.Or(pguri.AdviseOnSecurity(err), "let every member connect to the source's primary as "+
+			t.Source.User+", with that role's password in the inventory, and not through a pooler")+ExplainIAM(err))
 		return errObstructed
 	}
 	there, err := source.readServer(ctx)
@@ -117,7 +121,7 @@ func (t *task) runPreflight(ctx context.Context) error {
 			return err
 		}
 	}
-	return t.forAll((*link).checkObjects, (*link).checkProperties, (*link).checkOutage)(ctx)
+	return t.forAll((*link).checkObjects, (*link).checkProperties, (*link).checkRestrictions, (*link).checkOutage)(ctx)
 }
 
 const selectDatabases = `SELECT datname FROM pg_catalog.pg_database
@@ -132,7 +136,16 @@ func (t *task) chooseDatabases(ctx context.Context, source *session) error {
 	t.refuseNamed("", "the source lacks these databases", unknown, "choose -e databases from "+joinNames(all))
 	chosen := intersect(all, t.Databases)
 	if len(t.Databases) == 0 {
-		chosen = subtract(all, filter(all, IsVendorDatabase))
+		chosen = filter(all, func(name string) bool {
+			if !IsVendorDatabase(name) {
+				return true
+			}
+			isUsed, _ := t.newLink(name).source.hasUserContent(ctx) // a vendor keeps its customers out
+			return isUsed
+		})
+		if err := t.checkTemplates(ctx, source); err != nil {
+			return err
+		}
 	}
 	t.reply.LeftOut = subtract(all, chosen)
 	t.warnNamed("these databases are left out", t.reply.LeftOut)
@@ -152,10 +165,31 @@ func (t *task) chooseDatabases(ctx context.Context, source *session) error {
 	return nil
 }
 
+// checkTemplates names the template databases that have content, since an import leaves them out.
+func (t *task) checkTemplates(ctx context.Context, source *session) error {
+	templates, err := source.queryList(ctx, `SELECT datname FROM pg_catalog.pg_database WHERE datistemplate
+  AND (datallowconn OR oid OPERATOR(pg_catalog.>=) 16384) AND datname OPERATOR(pg_catalog.<>) 'template0'`)
+	used := facts{}
+	for _, name := range templates {
+		s := t.describeSource(name)
+		if isUsed, err := s.hasUserContent(ctx); err != nil {
+			used[name] = "perhaps: " + err.Error()
+		} else if isUsed {
+			used[name] = ""
+		}
+		s.close(ctx) // a session would hold up CREATE DATABASE
+	}
+	t.requireAccepted("template databases have tables or functions, which would stay behind", used,
+		"to import one, run ALTER DATABASE ... IS_TEMPLATE false on the source; or choose the databases with -e databases")
+	return err
+}
+
 // hasUserContent reports whether a database has more than a vendor's superuser has put there.
 func (s *session) hasUserContent(ctx context.Context) (bool, error) {
-	owners, err := s.queryList(ctx, `SELECT DISTINCT CASE WHEN rolsuper THEN rolname END FROM (`+selectOwnedContent+`) c
-  JOIN pg_catalog.pg_roles r ON r.oid OPERATOR(pg_catalog.=) owner`, selectHasCron)
+	owners, err := s.queryList(ctx, `SELECT DISTINCT CASE WHEN rolsuper THEN rolname END FROM pg_catalog.pg_roles r
+WHERE r.oid OPERATOR(pg_catalog.=) ANY (SELECT owner
+  FROM (`+selectOwnedContent+") c UNION SELECT relowner FROM "+filledTables+")",
+		selectHasCron)
 	return len(filter(owners, IsVendorRole)) < len(owners), err
 }
 
@@ -190,7 +224,8 @@ func (t *task) checkServers(ctx context.Context, there server) error {
 	if limit := there.Settings["max_slot_wal_keep_size"]; limit == "" || limit == "-1" {
 		t.warn("the source has no max_slot_wal_keep_size, so a copy that stalls can fill its disk")
 	}
-	t.warnNamed("the source has other settings, which postgres.parameters may need", compareSettings(there, here))
+	t.requireAccepted("the source has other values of settings that change what queries return",
+		compareSettings(there, here), "set them in postgres.parameters"+inventory)
 	var disk syscall.Statfs_t
 	if err := syscall.Statfs(here.Settings["data_directory"], &disk); err != nil {
 		return err
@@ -224,16 +259,25 @@ func (t *task) checkRestartSettings(there server, streams int) {
 	}
 }
 
-// compareSettings lists the source's settings that change results, where they differ.
-func compareSettings(there, here server) (list []string) {
+// compareSettings returns the source's settings that change results, where they differ.
+func compareSettings(there, here server) facts {
+	different := facts{}
 	for _, name := range []string{"TimeZone", "DateStyle", "IntervalStyle", "default_text_search_config", "lc_monetary",
-		"lc_numeric", "lc_time", "bytea_output", "default_transaction_isolation", "max_prepared_transactions"} {
-		value := there.Settings[name]
-		if value != "" && strings.TrimPrefix(value, "Etc/") != strings.TrimPrefix(here.Settings[name], "Etc/") {
-			list = append(list, name+" = "+value)
+		"lc_numeric", "lc_time", "bytea_output", "default_transaction_isolation"} {
+		if value := there.Settings[name]; value != "" && normalizeLocale(value) != normalizeLocale(here.Settings[name]) {
+			different[name] = value
 		}
 	}
-	return list
+	if prepared := "max_prepared_transactions"; here.Settings[prepared] == "0" && there.Settings[prepared] != "0" {
+		different[prepared] = there.Settings[prepared]
+	}
+	return different
+}
+
+// normalizeLocale gives the usual spellings of a locale or a time zone one form.
+func normalizeLocale(name string) string {
+	return strings.NewReplacer("Etc/", "", "GMT", "UTC", "POSIX", "C", "C.UTF-8", "C", "C.utf8", "C", "UTF-8", "utf8",
+		"UTF8", "utf8").Replace(name)
 }
 
 // tryReplication logs in as a subscription does. Vendors give that right in ways that no catalog shows.

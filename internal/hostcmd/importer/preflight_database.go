@@ -4,8 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
@@ -61,30 +63,19 @@ func (l *link) readNeeds(ctx context.Context) error {
 type unsupportedObjects struct {
 	Unreadable []string
 	Invalid    []string // indexes
-	// Zoned are the indexes on a user's function, if a role has its own time zone.
-	Zoned     []string
-	Mappings  []string
-	Leftovers []string // the statements that remove another import
+	Mappings   []string
+	Leftovers  []string // the statements that remove another import
 }
 
 const selectUnsupported = `WITH relations AS (
   SELECT c.oid, relkind, relowner, relnamespace, extname FROM ` + userRelations + `
     AND relkind OPERATOR(pg_catalog.=) ANY ('{r,p,S,m}'))
-SELECT ARRAY(SELECT oid::pg_catalog.regclass FROM relations WHERE (extname IS NOT NULL
-    OR pg_catalog.pg_has_role(relowner, 'USAGE') OR ` + isOfSupabaseAuth + `)
-    AND coalesce(extname, '') OPERATOR(pg_catalog.<>) ALL ($vendors)
+SELECT ARRAY(SELECT oid::pg_catalog.regclass FROM relations WHERE extname IS NULL
+    AND (pg_catalog.pg_has_role(relowner, 'USAGE') OR ` + isOfSupabaseAuth + `)
     AND NOT (pg_catalog.has_table_privilege(oid, 'SELECT') AND pg_catalog.has_schema_privilege(relnamespace,
     'USAGE'))) AS unreadable,
   ARRAY(SELECT indexrelid::pg_catalog.regclass FROM pg_catalog.pg_index JOIN relations r
     ON r.oid OPERATOR(pg_catalog.=) indrelid WHERE NOT indisvalid AND relkind OPERATOR(pg_catalog.<>) 'p') AS invalid,
-  ARRAY(SELECT indexrelid::pg_catalog.regclass FROM pg_catalog.pg_index
-    JOIN relations r ON r.oid OPERATOR(pg_catalog.=) indrelid
-    JOIN pg_catalog.pg_depend ON objid OPERATOR(pg_catalog.=) indexrelid
-    JOIN pg_catalog.pg_proc p ON p.oid OPERATOR(pg_catalog.=) refobjid AND prolang OPERATOR(pg_catalog.>) 13
-    WHERE 'timestamptz'::pg_catalog.regtype OPERATOR(pg_catalog.=) ANY
-        (pg_catalog.array_append(proargtypes::pg_catalog.oid[], prorettype))
-      AND EXISTS (SELECT FROM pg_catalog.pg_db_role_setting WHERE setrole OPERATOR(pg_catalog.<>) 0
-        AND setconfig::pg_catalog.text OPERATOR(pg_catalog.~*) 'timezone=')) AS zoned,
   ARRAY(SELECT pg_catalog.concat(usename, ' at ', srvname) FROM pg_catalog.pg_user_mappings
     WHERE umoptions IS NULL AND NOT pg_catalog.current_setting('is_superuser')::pg_catalog.bool) AS mappings,
   ARRAY(SELECT pg_catalog.format('SELECT pg_drop_replication_slot(%L)', slot_name)
@@ -101,9 +92,7 @@ func (l *link) checkObjects(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	vendors := filter(extensions, l.Excluded.HasExtension)
-	found, err := queryRow[unsupportedObjects](ctx, l.source,
-		strings.ReplaceAll(selectUnsupported, "$vendors", literals(vendors)))
+	found, err := queryRow[unsupportedObjects](ctx, l.source, selectUnsupported)
 	if err != nil {
 		return err
 	}
@@ -119,7 +108,7 @@ func (l *link) checkObjects(ctx context.Context) error {
 		"on the source, grant it SELECT on them and USAGE on their schemas, or pg_read_all_data")
 	l.refuseNamed("mappings", "user mappings"+of+" would lose their options, which "+user+" cannot read", found.Mappings,
 		"import as a superuser; or set them in the new cluster after the switchover, with ALTER USER MAPPING")
-	l.warnOfIndexes(found)
+	l.warnNamed("invalid indexes"+of+" are left out", found.Invalid)
 	if len(found.Leftovers) > 0 {
 		l.refuse("another import uses "+l.database+" on the source", "end it with import-undo.yml on its cluster; if "+
 			"that is gone, allow connections again (docs/import.md#the-switchover), drop any subscription "+Reverse+
@@ -153,12 +142,6 @@ func (l *link) checkObjects(ctx context.Context) error {
 	return l.checkSourceSchema(ctx)
 }
 
-func (l *link) warnOfIndexes(found unsupportedObjects) {
-	l.warnNamed("invalid indexes of "+l.database+" are left out", found.Invalid)
-	l.warnNamed("a role has its own time zone, but replication fills indexes in that of "+l.database+"; if the function "+
-		"of one of these depends on it, first run ALTER FUNCTION ... SET timezone on the source", found.Zoned)
-}
-
 func (l *link) checkSourceSchema(ctx context.Context) error {
 	schema, err := l.dumpSchema(ctx, l.source)
 	if err != nil {
@@ -166,6 +149,12 @@ func (l *link) checkSourceSchema(ctx context.Context) error {
 		return nil
 	}
 	l.sourceSchema = &schema
+	dumped := withoutDetails(lists.Map(schema.Objects, func(e dump.Entry) string { return e.Type + e.OID }))
+	l.refuseNamed("", "tables of "+l.database+" are in a schema of PostgreSQL or of PgBouncer, which is not copied",
+		listNames(filter(slices.Concat(l.replicated, l.unreplicated), func(t table) bool {
+			_, isDumped := dumped["TABLE"+t.OID]
+			return !isDumped && t.Extension == ""
+		})), "on the source, move them with ALTER TABLE ... SET SCHEMA")
 	triggers, _ := schema.Objects.Partition(func(e dump.Entry) bool { return e.Type == "EVENT TRIGGER" })
 	if len(triggers) > 0 {
 		l.note(l.database + ": these are copied with a superuser as their owner: " + joinNames(listObjects(triggers)))
@@ -215,13 +204,12 @@ func (l *link) checkProperties(ctx context.Context) error {
 		return nil
 	}
 	there, here, err := readBoth(ctx, l, func(s *session, ctx context.Context) (string, error) {
-		return s.queryValue(ctx, `SELECT pg_catalog.concat_ws(' ', pg_catalog.pg_encoding_to_char(encoding), datcollate,
-    datdba::pg_catalog.regrole)
+		return s.queryValue(ctx, `SELECT pg_catalog.concat_ws(' ', pg_catalog.pg_encoding_to_char(encoding), datcollate)
   FROM pg_catalog.pg_database WHERE datname OPERATOR(pg_catalog.=) 'postgres'`)
 	})
-	if there != here {
-		l.warn("the database postgres keeps the new cluster's encoding, locale and owner (" + here + "), not " +
-			there)
+	if err == nil && normalizeLocale(there) != normalizeLocale(here) {
+		l.requireAccepted("this database keeps the new cluster's encoding and locale, so it may sort text otherwise",
+			facts{"postgres": here + ", not " + there}, "build the new cluster with the source's encoding and locale")
 	}
 	return err
 }

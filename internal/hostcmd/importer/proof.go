@@ -4,8 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"slices"
+	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/gauge"
@@ -21,18 +21,62 @@ func (l *link) readEpoch(ctx context.Context, fingerprint string) (string, error
 	return l.name + " " + fingerprint + " " + writes, err
 }
 
-// listUnverified returns the tables that have not been equal in the present epoch.
-func (l *link) listUnverified(ctx context.Context) (due []table, epoch string, err error) {
+// selectChangeCounts changes with each UPDATE or DELETE of a table, once its session has ended. Before version 15, that
+// is not certain.
+const selectChangeCounts = `SELECT name, CASE WHEN pg_catalog.current_setting('track_counts')::pg_catalog.bool
+    AND pg_catalog.current_setting('server_version_num')::pg_catalog.int4 OPERATOR(pg_catalog.>=) 150000
+  THEN pg_catalog.concat_ws(':', pg_catalog.pg_stat_get_tuples_updated(id),
+    pg_catalog.pg_stat_get_tuples_deleted(id), pg_catalog.pg_postmaster_start_time(),
+    pg_catalog.pg_stat_get_db_stat_reset_time(` + thisDatabase + `))
+      ELSE pg_catalog.random()::pg_catalog.text END AS value
+FROM pg_catalog.unnest($tables) name, pg_catalog.to_regclass(name) id`
+
+// listUnverified returns the tables that have not been equal in the present epoch, and the verdict that each would get.
+// That of an ambiguous table lasts only until its next UPDATE or DELETE.
+func (l *link) listUnverified(ctx context.Context) (due []table, epoch string, verdicts facts, err error) {
 	epoch, err = l.readEpoch(ctx, l.fingerprint)
 	if err != nil {
-		return nil, "", err
+		return nil, "", nil, err
 	}
-	unwatched, err := l.listUnwatched(ctx)
+	unwatched, err := l.to.listUnwatched(ctx, listNames(l.replicated))
 	if err != nil {
-		return nil, "", err
+		return nil, "", nil, err
+	}
+	due, verdicts, err = l.compareVerdicts(ctx, l.replicated, epoch)
+	if len(unwatched) > 0 {
+		due = l.replicated
+	}
+	return due, epoch, verdicts, err
+}
+
+func (l *link) compareVerdicts(ctx context.Context, tables []table, epoch string) ([]table, facts, error) {
+	ambiguous := listNames(filter(tables, table.isAmbiguous))
+	verdicts, err := l.from.queryFacts(ctx, strings.Replace(selectChangeCounts, "$tables", literals(ambiguous), 1))
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, t := range tables {
+		verdicts[t.Name] = epoch + verdicts[t.Name]
 	}
 	verified, err := l.local.readFacts(ctx, factVerified)
-	return filter(l.replicated, func(t table) bool { return verified[t.Name] != epoch || len(unwatched) > 0 }), epoch, err
+	return filter(tables, func(t table) bool { return verified[t.Name] != verdicts[t.Name] }), verdicts, err
+}
+
+// reloadAmbiguous compares once more, during the outage, the tables in which replication may have changed a wrong row.
+func (l *link) reloadAmbiguous(ctx context.Context) error {
+	ambiguous := filter(l.replicated, table.isAmbiguous)
+	if len(ambiguous) == 0 {
+		return nil
+	}
+	known, err := l.local.readFacts(ctx, factSchema)
+	if err != nil {
+		return err
+	}
+	due, _, err := l.compareVerdicts(ctx, ambiguous, known["epoch"])
+	if err != nil {
+		return err
+	}
+	return l.reloadTables(ctx, due)
 }
 
 // announceVerification says in the plan of a handover which tables it will read.
@@ -42,10 +86,14 @@ func (l *link) announceVerification(ctx context.Context) error {
 			"write on " + l.to.name + " would go unnoticed")
 		return nil
 	}
-	due, _, err := l.listUnverified(ctx)
+	due, _, _, err := l.listUnverified(ctx)
 	if err != nil {
 		return err
 	}
+	ambiguous := filter(due, table.isAmbiguous)
+	l.reply.UnreplicatedBytes += sumBytes(ambiguous)
+	l.noteNamed("these tables have no key, and equal values that are not identical, so they are compared during the "+
+		"outage if they keep changing", listNames(ambiguous))
 	work := fmt.Sprintf("%s: %d of %d tables (%s) are verified first, while clients still write", l.database, len(due),
 		len(l.replicated), gauge.Bytes.Format(sumBytes(due)))
 	switch {
@@ -96,7 +144,7 @@ func (l *link) verifyTables(ctx context.Context) error {
 
 // verifyDue compares the tables that need it. A repeated import compares all.
 func (l *link) verifyDue(ctx context.Context, recopied []string) ([]Mismatch, error) {
-	due, epoch, err := l.listUnverified(ctx)
+	due, epoch, verdicts, err := l.listUnverified(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +166,7 @@ func (l *link) verifyDue(ctx context.Context, recopied []string) ([]Mismatch, er
 				mismatches[i].Fix = l.adviseAfterRecopy()
 			}
 		}
-		return l.recordVerdicts(ctx, epoch, tables, mismatches)
+		return l.recordVerdicts(ctx, verdicts, tables, mismatches)
 	})
 	if err != nil {
 		return nil, err
@@ -135,17 +183,23 @@ func (l *link) verifyDue(ctx context.Context, recopied []string) ([]Mismatch, er
 	return mismatches, err
 }
 
-func (l *link) recordVerdicts(ctx context.Context, epoch string, tables []table, mismatches []Mismatch) error {
+func (l *link) recordVerdicts(ctx context.Context, verdicts facts, tables []table, mismatches []Mismatch) error {
 	verified, failed := facts{}, facts{}
 	for _, t := range tables {
-		verified[t.Name] = epoch
+		verified[t.Name] = verdicts[t.Name]
 	}
 	for _, m := range mismatches {
 		text, _ := json.Marshal(m) // it has only strings
 		verified[m.Table], failed[m.Table] = "differs", string(text)
 	}
+	for _, t := range filter(tables, table.isAmbiguous) {
+		if failed[t.Name] != "" {
+			l.note(l.database + ": " + t.Name + " differs, as such a table without a key can; it is copied during the outage")
+			delete(failed, t.Name)
+		}
+	}
 	return l.local.exec(ctx, factVerified.formatStore(verified),
-		factMismatch.formatDeleteNamed(slices.Collect(maps.Keys(verified))), factMismatch.formatStore(failed))
+		factMismatch.formatDeleteNamed(verified.listNames()), factMismatch.formatStore(failed))
 }
 
 // requireUnchanged refuses if the copy may have changed since its verification.

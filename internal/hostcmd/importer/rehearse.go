@@ -53,7 +53,7 @@ func (l *link) rehearseDatabase(ctx context.Context) error {
 	defer r.reportFailures()
 	restoreDeferred := func(ctx context.Context) error { return r.restoreAll(ctx, deferred) }
 	for _, do := range []step{l.compareExtensions, l.copyBuiltIns, l.loadSamples, restoreDeferred, l.tryFunctions,
-		r.tryViews, l.tryPublishing, l.copyAccess} {
+		l.checkFunctions, r.tryViews, l.tryPublishing, l.copyAccess} {
 		if err := do(ctx); err != nil {
 			return err
 		}
@@ -80,14 +80,8 @@ func (l *link) tryPublishing(ctx context.Context) error {
 }
 
 func (l *link) compareExtensions(ctx context.Context) error {
-	there, here, err := readBoth(ctx, l, (*session).readExtensionVersions)
-	var changes []string
-	for name, version := range there {
-		if here[name] != "" && here[name] != version {
-			changes = append(changes, name+" "+version+" to "+here[name])
-		}
-	}
-	l.warnNamed("extensions of "+l.database+" change their versions", changes)
+	updated, err := l.listUpdatedExtensions(ctx)
+	l.warnNamed("extensions of "+l.database+" change their versions", updated.listValues())
 	return err
 }
 
@@ -104,12 +98,10 @@ func (l *link) loadSamples(ctx context.Context) error {
 		return err
 	}
 	tables = filter(tables, func(t table) bool {
-		return l.received[t.Name].Name != "" && !t.HasPolicy && !t.FiresOnReplica
+		return l.received[t.Name].Name != "" && !t.HasPolicy && !t.FiresOnReplica && t.Extension == ""
 	})
-	l.warnNamed("tables of "+l.database+" get their inherited columns first, as with any dump, which changes SELECT * "+
-		"and an INSERT without column names", listNames(filter(tables, func(t table) bool {
-		return t.Extension == "" && t.Order != l.received[t.Name].Order
-	})))
+	tables = append(tables, filter(l.unreplicated, func(t table) bool { return t.Extension != "" })...)
+	l.requireColumnOrder(nil)
 	for i, t := range tables {
 		l.progress.set(gauge.Reading{What: "sample rows of " + l.database, Unit: "tables", Done: int64(i),
 			Total: int64(len(tables))})

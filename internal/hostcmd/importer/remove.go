@@ -40,8 +40,11 @@ func (l *link) unsubscribe(ctx context.Context) error {
 	if err := l.recordEnd(ctx); err != nil {
 		return err
 	}
-	if err := l.unwatchWrites(ctx, func() bool { return true }); err != nil {
-		return err
+	// The source's triggers stay until Remove, since they prove the fence.
+	if l.name == Forward {
+		if err := l.unwatchWrites(ctx, func() bool { return true }); err != nil {
+			return err
+		}
 	}
 	return l.to.exec(ctx, "DROP SUBSCRIPTION "+l.name) // which also drops the slots of unfinished tables
 }

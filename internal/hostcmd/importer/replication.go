@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
@@ -89,14 +90,33 @@ func (l *link) publishTables(ctx context.Context) error {
 	return l.alterPublication(ctx, "ADD", subtract(wanted, published))
 }
 
-// formatPublisher returns the connection string of the subscription, as a literal.
-func (l *link) formatPublisher() string {
-	server, password := l.Source, l.SourcePassword
-	if l.name == Reverse {
-		server, password = l.Members, l.MembersPassword
+// formatSenderOptions lifts the timeouts that the publisher has, and sets what a subscriber before version 15 does not.
+func formatSenderOptions(publisher server) string {
+	options := remoteOptions + " -c DateStyle=ISO -c IntervalStyle=postgres -c extra_float_digits=3"
+	for _, name := range []string{"idle_session_timeout", "transaction_timeout"} {
+		if slices.Contains(publisher.Timeouts, name) {
+			options += " -c " + name + "=0"
+		}
 	}
-	return literal(server.formatConninfo(l.database) + formatKeyword("password", password) + keepalives +
-		formatKeyword("options", senderOptions))
+	// Without any, the slot of a lost subscriber would stay in use for hours.
+	timeout, _ := strconv.Atoi(publisher.Settings["wal_sender_timeout"])
+	return options + " -c wal_sender_timeout=" + strconv.Itoa(max(timeout, 60_000))
+}
+
+// formatPublisher returns the connection string of the subscription, as a literal. The way back is as secure as the
+// source's URI demands, unless the new cluster's inventory has declined TLS.
+func (l *link) formatPublisher(publisher, subscriber server) string {
+	address, password := l.Source, l.SourcePassword
+	if l.name == Reverse {
+		address, password = l.Members, l.MembersPassword
+		if publisher.Settings["ssl"] == "on" && l.Source.isAuthenticated() {
+			if address.SSLMode = "require"; subscriber.Major >= 13 { // an older libpq lacks channel binding
+				address.ChannelBinding = "require"
+			}
+		}
+	}
+	return literal(address.formatConninfo(l.database) + formatKeyword("password", password) + keepalives +
+		formatKeyword("options", formatSenderOptions(publisher)))
 }
 
 // createSubscription runs CREATE SUBSCRIPTION. With the default of synchronous_commit, a failover of the subscriber
@@ -104,15 +124,15 @@ func (l *link) formatPublisher() string {
 func (l *link) createSubscription(ctx context.Context, name string, starts bool) error {
 	options := fmt.Sprintf("(create_slot = false, slot_name = %s, synchronous_commit = on, enabled = %t, "+
 		"copy_data = %[2]t", l.slot(), starts)
-	subscriber, err := l.to.readServer(ctx)
+	publisher, subscriber, err := readBoth(ctx, l, (*session).readServer)
 	if err != nil {
 		return err
 	}
 	if subscriber.Major >= 16 { // a table's owner may be subject to a policy, or have given up a privilege
 		options += ", run_as_owner = true"
 	}
-	return l.to.exec(ctx, "CREATE SUBSCRIPTION "+name+" CONNECTION "+l.formatPublisher()+" PUBLICATION "+l.name+
-		" WITH "+options+")")
+	return l.to.exec(ctx, "CREATE SUBSCRIPTION "+name+" CONNECTION "+l.formatPublisher(publisher, subscriber)+
+		" PUBLICATION "+l.name+" WITH "+options+")")
 }
 
 func (l *link) alterSubscription(ctx context.Context, how string) error {
@@ -148,7 +168,11 @@ func (l *link) subscribe(ctx context.Context) error {
 }
 
 func (l *link) resubscribe(ctx context.Context) error {
-	if err := l.alterSubscription(ctx, "CONNECTION "+l.formatPublisher()); err != nil {
+	publisher, subscriber, err := readBoth(ctx, l, (*session).readServer)
+	if err != nil {
+		return err
+	}
+	if err := l.alterSubscription(ctx, "CONNECTION "+l.formatPublisher(publisher, subscriber)); err != nil {
 		return err
 	}
 	if err := l.alterSubscription(ctx, "ENABLE"); err != nil {

@@ -15,20 +15,24 @@ func (t *task) checkRoles(ctx context.Context) error {
 		if !t.IsHandover { // checkSettings does so, with the databases
 			x.announceDifferences(plan)
 		}
-		return x.announcePasswordReaders(ctx)
+		return x.checkPasswordReaders(ctx)
 	})
 }
 
-// announcePasswordReaders names the roles that only a service's own code keeps from reading pg_authid. PostgreSQL has
+// checkPasswordReaders names the roles that only a service's own code keeps from reading pg_authid. PostgreSQL has
 // no way to take that from a member of pg_read_all_data.
-func (x *rightsTransfer) announcePasswordReaders(ctx context.Context) error {
+func (x *rightsTransfer) checkPasswordReaders(ctx context.Context) error {
 	if x.from.showsPasswords || len(x.listVendorRoles(listRoleNames(x.source.listRoles()))) == 0 {
 		return nil
 	}
 	readers, err := x.from.queryList(ctx, `SELECT rolname FROM pg_catalog.pg_roles WHERE NOT rolsuper
   AND rolname OPERATOR(pg_catalog.!~) '^pg_' AND pg_catalog.has_table_privilege(oid, 'pg_catalog.pg_authid', 'SELECT')`)
-	x.warnNamed("these roles can read the password hashes in the new cluster's pg_authid, even if the service forbids "+
-		"that, until you revoke pg_read_all_data", convertAll(readers, x.mapRoles(x.source.listRoles()).apply))
+	if len(readers) > 0 {
+		x.requireAccepted("roles could read the password hashes in the new cluster, even if the service forbids that",
+			facts{"pg_authid": "readable by " + joinNames(convertAll(readers, x.mapRoles(x.source.listRoles()).apply))},
+			"revoke pg_read_all_data from those that must not; where the service does not allow that, do so in the new "+
+				"cluster after the switchover")
+	}
 	return err
 }
 
@@ -46,14 +50,14 @@ func (c *rightsComparison) checkPasswords(plan rightsPlan) {
 		case !isSCRAM(plan.wanted[r]):
 			lockedOut = append(lockedOut, name)
 		case digests.has(r) && c.history.Seen.has(r) && digests[r] != c.history.Seen[r] && plan.wanted[r] != plan.sent[r]:
-			changed = append(changed, name)
+			changed = append(changed, r.String())
 		}
 	}
 	c.refuseNamed("passwords", "these roles could not log in, since the source gives no SCRAM password for them",
 		lockedOut, "add each to postgres.roles with its password, and run `pgrun site.yml`; or create it with its "+
 			"password on the new leader")
-	c.warnNamed("these roles got new passwords on the source during the import, and keep those of the new cluster; "+
-		"check them in postgres.roles", changed)
+	c.requireAccepted("passwords have changed on the source during the import, and the new cluster keeps its own",
+		withoutDetails(changed), "make sure that postgres.roles has the new ones, and run `pgrun site.yml`")
 }
 
 func (c *rightsComparison) announceRoles(plan rightsPlan) {
@@ -79,11 +83,12 @@ func (c *rightsComparison) announceRoles(plan rightsPlan) {
 func (c *rightsComparison) announceDifferences(plan rightsPlan) {
 	c.warnNamed("these rights are not copied, since they concern the new cluster's superuser or its database postgres",
 		plan.leftOut)
-	additions, conflicts := c.compareInventory(plan)
+	additions, conflicts, widened := c.compareInventory(plan)
 	c.warnNamed("the source lacks these roles and rights, which the new cluster has from its inventory or for "+
-		"pgrun's services; remove any that the source has dropped or revoked", additions)
+		"pgrun's services; remove any that the source has dropped", additions)
 	c.warnNamed("change postgres.roles, postgres.databases or postgres.tablespaces to match the source, or the next "+
 		"`pgrun site.yml` will", conflicts)
+	c.refuseWidening(widened)
 	var strangers []string
 	for _, change := range diffRights(plan.wanted, plan.present) {
 		if owner := roleRight(change.Role); plan.wanted.has(owner) && !plan.sent.has(owner) {
@@ -91,6 +96,11 @@ func (c *rightsComparison) announceDifferences(plan rightsPlan) {
 		}
 	}
 	c.warnNamed("roles that neither the source nor postgres.roles has lose these rights in the new cluster", strangers)
+}
+
+func (c *rightsComparison) refuseWidening(widened facts) {
+	c.requireAccepted("the inventory gives rights that the source does not, so `pgrun site.yml` would widen them", widened,
+		"change postgres.roles, postgres.databases or postgres.tablespaces to match the source")
 }
 
 // checkSettings puts the rights that a handover copies into its plan. The first link does so for all databases, since

@@ -89,6 +89,8 @@ func (x *rightsTransfer) copyForward(ctx context.Context, links []*link) error {
 	next := x.history
 	next.addSeen(plan.sent)
 	if x.Operation == Drain {
+		_, _, widened := x.compareInventory(plan) // the source may have revoked something since the plan
+		x.refuseWidening(widened)
 		next.Switched = result.digestPasswords()
 	}
 	return x.saveHistory(ctx, next)

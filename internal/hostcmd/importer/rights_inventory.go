@@ -145,29 +145,48 @@ func (settings InventorySettings) addTo(all rights, role, database string) {
 	}
 }
 
+// widens reports whether a change lets a role do more. A role can change its settings anyway.
+func (c rightChange) widens() bool {
+	switch c.Kind {
+	case kindSetting:
+		return false
+	case kindExpiry, kindLimit:
+		return c.exists
+	}
+	return !c.isRemoved
+}
+
 // compareInventory returns what the inventory adds to the source's rights, and the changes by which it would undo some.
-func (c *rightsComparison) compareInventory(plan rightsPlan) (additions, conflicts []string) {
-	declared := c.Inventory.listRights()
+// What lets a role of the source do more is only in widened.
+func (c *rightsComparison) compareInventory(plan rightsPlan) (additions, conflicts []string, widened facts) {
+	declared, widened := c.Inventory.listRights(), facts{}
 	extra := plan.wanted.without(plan.sent.has)
 	for _, change := range diffRights(c.Inventory.applyTo(plan.wanted).without(c.isUnmanaged), plan.wanted) {
-		if extra.has(change.right) || !change.exists && c.isLocalAddition(change.right, plan.sent, declared) {
+		switch {
+		case extra.has(change.right) || !change.exists && c.isLocalAddition(change.right, plan.sent, declared):
 			extra[change.right] = ""
-		} else if change.Kind == kindOwner {
-			conflicts = append(conflicts, change.String()+" from "+plan.wanted[change.right]+" to "+change.value)
-		} else {
+		case change.Kind == kindOwner:
+			widened[change.right.String()] = change.value + ", not " + plan.wanted[change.right]
+		case change.widens():
+			widened[change.right.String()] = ""
+		default:
 			conflicts = append(conflicts, change.String())
 		}
 	}
 	for _, name := range c.HasPassword {
 		if r := (right{Kind: kindPassword, Role: name}); c.history.Seen.has(r) && !plan.sent.has(r) {
-			conflicts = append(conflicts, rightChange{right: r}.String())
+			widened[r.String()] = ""
 		}
 	}
 	for r := range extra {
-		if r.Kind != kindFlag && (declared.has(r) || c.isReserved(r.Role) && r.Role != clusterSuperuser &&
-			r.Kind != kindRole) {
+		isGrant := r.Kind == kindMembership || r.Kind == kindPrivilege
+		switch {
+		case isGrant && declared.has(r) && (r.Role == "" || plan.sent.has(roleRight(r.Role))):
+			widened[r.String()] = ""
+		case r.Kind != kindFlag && (declared.has(r) || c.isReserved(r.Role) && r.Role != clusterSuperuser &&
+			r.Kind != kindRole):
 			additions = append(additions, r.String())
 		}
 	}
-	return additions, conflicts
+	return additions, conflicts, widened
 }

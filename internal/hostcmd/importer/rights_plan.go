@@ -33,12 +33,19 @@ func (c *rightsComparison) isOutside(r right) bool {
 	case r.Kind == kindLabel && IsVendorExtension(r.Name):
 		return true
 	case r.Class == classDatabase:
-		return !slices.Contains(c.databases, r.Object)
+		return !slices.Contains(c.databases, r.Object) && !c.isOfEveryServer(r)
 	case r.Class == classTablespace:
 		owner := right{Kind: kindOwner, Class: r.Class, Object: r.Object}
 		return !c.source.has(owner) || !c.local.has(owner) || r == owner && strings.HasPrefix(r.Object, "pg_")
 	}
 	return r.Role == "pg_monitor" && strings.HasPrefix(r.Group, "pg_") // initdb makes those
+}
+
+// isOfEveryServer reports whether a right is a privilege on a database that the new cluster has without an import.
+func (c *rightsComparison) isOfEveryServer(r right) bool {
+	return r.Kind == kindPrivilege && (r.Object == "postgres" || r.Object == "template1") && !c.IsReverse &&
+		c.source.has(right{Kind: kindOwner, Class: classDatabase, Object: r.Object}) &&
+		!slices.ContainsFunc(c.links, func(l *link) bool { return l.database == r.Object })
 }
 
 // isOfDatabasePostgres reports whether a right would apply to the sessions of Patroni and pgrun.

@@ -97,9 +97,11 @@ func TestRevokedRightsGoAndTheInventorysAdditionsStay(t *testing.T) {
 	wantPlanned(t, c.planForward(), "ALTER ROLE app NOLOGIN", "ALTER ROLE app INHERIT", "ALTER ROLE gone NOLOGIN",
 		"ALTER ROLE stranger NOLOGIN", "REVOKE CONNECT ON DATABASE d FROM PUBLIC", "remove membership of app in g",
 		"ALTER ROLE app IN DATABASE d RESET a.b", "DROP ROLE gone")
-	additions, conflicts := c.compareInventory(c.planForward())
-	wantSameItems(t, additions, "role ops", "membership of app in ops")
-	wantSameItems(t, conflicts, "add LOGIN of app", "add membership of app in g", "add role gone")
+	additions, conflicts, widened := c.compareInventory(c.planForward())
+	wantSameItems(t, additions, "role ops")
+	wantSameItems(t, conflicts)
+	wantSameItems(t, widened.listNames(), "LOGIN of app", "membership of app in g", "membership of app in ops",
+		"role gone")
 }
 
 func TestWithoutAHistoryTheSourceDecidesOnItsOwnRoles(t *testing.T) {

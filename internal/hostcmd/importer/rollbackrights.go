@@ -17,6 +17,15 @@ FROM (SELECT c.oid, relkind, CASE WHEN ` + isOfSupabaseAuth + ` THEN nspname ELS
     THEN '{INSERT,UPDATE,DELETE,TRUNCATE}' ELSE '{INSERT,DELETE}'::pg_catalog.text[] END) privilege
 WHERE NOT pg_catalog.has_table_privilege(oid, privilege) GROUP BY oid, extname`
 
+// selectOwnTimeouts returns the statements that reset what overrides the settings of planBlock for a subscription.
+const selectOwnTimeouts = `SELECT pg_catalog.format('ALTER ROLE %I%s RESET %s;', session_user,
+  CASE WHEN setdatabase OPERATOR(pg_catalog.<>) 0 THEN pg_catalog.format(' IN DATABASE %I',
+    pg_catalog.current_database()) END, option_name)
+FROM pg_catalog.pg_db_role_setting, pg_catalog.pg_options_to_table(setconfig)
+WHERE pg_catalog.pg_get_userbyid(setrole) OPERATOR(pg_catalog.=) session_user
+  AND option_name OPERATOR(pg_catalog.=) 'transaction_timeout' AND option_value OPERATOR(pg_catalog.<>) '0'
+  AND setdatabase OPERATOR(pg_catalog.=) ANY (ARRAY[0, ` + thisDatabase + "])"
+
 // tryStatement runs a statement in a transaction that is rolled back, and returns why it was rejected, or "".
 func (s *session) tryStatement(ctx context.Context, statement string) (string, error) {
 	err := s.exec(ctx, "BEGIN READ WRITE", statement, "ROLLBACK")
@@ -46,6 +55,14 @@ func (l *link) checkRollbackRights(ctx context.Context) error {
 	if why != "" && len(names) > 0 {
 		l.warn("if rows change in " + joinNames(names) + " of " + l.database + ", a rollback must disable their " +
 			"triggers; it then needs on the source: GRANT SET ON PARAMETER session_replication_role TO " + user)
+	}
+	resets, err := l.source.queryList(ctx, selectOwnTimeouts)
+	if err != nil {
+		return err
+	}
+	if len(resets) > 0 {
+		l.refuseRollback("a timeout of "+user+" would end the source's subscription",
+			"on the source: "+joinStatements(resets))
 	}
 	lacks, err := l.source.queryFacts(ctx, selectUnwritable)
 	var ofUsers, ofExtensions []string

@@ -78,6 +78,7 @@ func (l *link) createDatabase(ctx context.Context, entries dump.Entries) error {
 	}
 	err := l.local.exec(ctx, createSchema, factBaseline.formatDelete(), factDeferred.formatDelete(),
 		factSchema.formatDelete(), factMismatch.formatDelete(), // the database postgres keeps those of an earlier import
+		factFence.formatDelete(), factUnfenced.formatDelete(), factRefreshed.formatDelete(),
 		"SELECT pg_catalog.pg_import_system_collations('pg_catalog')")
 	if err != nil {
 		return err
@@ -110,6 +111,9 @@ func (l *link) restoreBeforeRows(ctx context.Context, entries dump.Entries) (*re
 		return nil, nil, err
 	}
 	if err := l.prepareExtensions(ctx); err != nil {
+		return nil, nil, err
+	}
+	if entries, err = l.keepColumnOrder(ctx, entries); err != nil {
 		return nil, nil, err
 	}
 	before, after := entries.SplitAtRows(identities)

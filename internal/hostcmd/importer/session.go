@@ -28,6 +28,7 @@ type session struct {
 	isReadOnly bool
 	isSkipped  bool // the operator has given the server up
 	excluded   Exclusions
+	newMajor   int // of the new cluster
 	// skipsTriggers keeps event triggers from logging pgrun's DDL in a table, which would then differ from its copy.
 	skipsTriggers bool
 	loginError    error // of the last attempt
@@ -40,24 +41,21 @@ const remoteOptions = "-c " + modules.SafeSearchPath + " -c role=none -c default
 	"-c statement_timeout=0 -c lock_timeout=0 -c idle_in_transaction_session_timeout=0 -c row_security=off " +
 	"-c standard_conforming_strings=on"
 
-// senderOptions are what a subscriber before version 15 does not set by itself.
-const senderOptions = remoteOptions + " -c DateStyle=ISO -c IntervalStyle=postgres -c extra_float_digits=3"
-
 // pinSettings makes both sides print a value alike. It skips the settings that a version lacks.
 const pinSettings = `SELECT pg_catalog.set_config(name, value, false) FROM pg_catalog.pg_settings
     JOIN pg_catalog.json_each_text('{
   "DateStyle": "ISO, MDY", "IntervalStyle": "postgres", "TimeZone": "UTC", "extra_float_digits": "3",
   "bytea_output": "hex", "lc_monetary": "C", "quote_all_identifiers": "off", "jit": "off", "lock_timeout": "30s",
   "synchronous_commit": "on", "default_transaction_isolation": "read committed", "idle_session_timeout": "0",
-  "transaction_timeout": "0", "tcp_keepalives_idle": "30",
+  "transaction_timeout": "0", "xmloption": "content", "array_nulls": "on", "tcp_keepalives_idle": "30",
     "tcp_keepalives_interval": "5"}') ON key OPERATOR(pg_catalog.=) name;`
 
 func (t *task) describeSource(database string) *session {
 	return &session{
 		name: "the source", server: t.Source, database: cmp.Or(database, t.Source.Database, "postgres"),
 		password: t.SourcePassword, options: remoteOptions, isReadOnly: t.isReadOnly, isSkipped: t.IgnoresSource,
-		excluded:      t.Excluded,
-		skipsTriggers: t.IsReverse || t.Operation == Unpublish,
+		excluded: t.Excluded, newMajor: t.Major,
+		skipsTriggers: t.IsReverse || t.Operation == Unpublish || t.Operation == ProveFence,
 	}
 }
 
@@ -97,7 +95,7 @@ func (t *task) describeLocal(database string) *session {
 		"log_min_error_statement=panic", "log_min_duration_statement=-1", "pg_stat_statements.track_utility=off",
 		"pgaudit.log=none")
 	return &session{name: "the new cluster", server: t.Local, database: database, options: options,
-		isReadOnly: t.isReadOnly && !slices.Contains(t.Local.Hosts, scratchDir), excluded: t.Excluded}
+		isReadOnly: t.isReadOnly && !slices.Contains(t.Local.Hosts, scratchDir), excluded: t.Excluded, newMajor: t.Major}
 }
 
 // keep has a session closed at the end of the task.

@@ -27,6 +27,10 @@ type Source struct {
 // String names the server in messages.
 func (s Source) String() string { return strings.Join(s.Hosts, ",") }
 
+func (s Source) isAuthenticated() bool {
+	return s.ChannelBinding == "require" || strings.HasPrefix(s.SSLMode, "verify") || s.SSLRootCert != ""
+}
+
 // ParseSource parses postgresql://USER@HOST[:PORT][,HOST...][/DATABASE][?OPTIONS]. Its errors do not include the URI,
 // which may contain a password.
 func ParseSource(uri string) (s Source, err error) {

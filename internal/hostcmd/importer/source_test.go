@@ -16,6 +16,12 @@ func TestParseSource(t *testing.T) {
 		"postgresql://a@one:99999":                            "the port",
 		"postgresql://a@one?sslmode=verify-full":              "needs sslrootcert",
 
+		"postgres://a@one":                         "sslmode='require' channel_binding='require' c",
+		"postgres://a@one?sslmode=require":         "sslmode='require' channel_binding='require' c",
+		"postgres://a@one?sslmode=prefer":          "sslmode='prefer' connect_timeout",
+		"postgres://a@one?channel_binding=disable": "sslmode='require' channel_binding='disable' c",
+		"postgres://a@one?sslrootcert=/ca":         "sslmode='require' sslrootcert='/ca' connect_timeout",
+
 		"postgres://a@one?channel_binding=require&options=endpoint%3Dx": "sslmode='require' channel_binding='require' c",
 		"postgres://a@one?channel_binding=require&sslmode=disable":      "needs TLS",
 		"postgres://a@one?channel_binding=secret":                       "must be disable",

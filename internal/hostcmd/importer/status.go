@@ -26,10 +26,12 @@ type CopyStatus struct {
 	Mismatches []Mismatch
 	Copying    []string // the tables whose first copy has begun, without their schemas
 	Lacks      string   // "" for a complete copy
+	Unfenced   []string // the tables that were written to on the source after the switchover had closed it
 }
 
 const selectCopyStatus = `SELECT pg_catalog.json_build_object('mismatches', (` + selectMismatches + `),
 'lacks', (` + selectUnfinished + `),
+'unfenced', ARRAY(SELECT name FROM pgrun_import.facts WHERE kind OPERATOR(pg_catalog.=) 'unfenced' ORDER BY 1),
 'copying', ARRAY(SELECT relname FROM pg_catalog.pg_subscription_rel JOIN pg_catalog.pg_class c
   ON c.oid OPERATOR(pg_catalog.=) srrelid WHERE srsubstate OPERATOR(pg_catalog.=) ANY ('{d,f}')))`
 
@@ -86,8 +88,8 @@ SELECT pg_catalog.json_build_object('conninfo', (SELECT pg_catalog.min(subconnin
 // statusTimeout is what a server that does not respond adds to a status.
 const statusTimeout = 2500 * time.Millisecond
 
-// StatusCommand returns the read-only command "import-observe SOCKET_DIRECTORY PORT", which prints a Status. It logs in
-// to the source as the subscriptions do, so that a status needs no secret.
+// StatusCommand returns the read-only command "import-observe SOCKET_DIRECTORY PORT [DATABASE...]", which prints a
+// Status. It logs in to the source as the subscriptions do, so that a status needs no secret.
 func StatusCommand() helper.Command {
 	run := func(ctx context.Context, args []string, std helper.Stdio) (int, error) {
 		server := "user=postgres " + formatKeyword("host", args[0]) + formatKeyword("port", args[1])
@@ -96,7 +98,7 @@ func StatusCommand() helper.Command {
 			return 1, err
 		}
 		local.Copies = map[string]CopyStatus{}
-		for _, name := range local.Databases {
+		for _, name := range append(subtract(local.Databases, args[2:]), args[2:]...) {
 			local.Copies[name], err = queryStatus[CopyStatus](ctx, server+formatKeyword("dbname", name), selectCopyStatus)
 			if err != nil {
 				return 1, err

@@ -22,11 +22,15 @@ type table struct {
 	Key       []string // of its replica identity
 	Identity  string   // pg_class.relreplident
 	Index     uniqueIndex
-	// Extension owns the table, and Condition selects the rows that are the user's.
-	Extension, Condition string
-	Owner                string // "" if the session has the owner's privileges
+	// Extension owns the table, and Condition selects the rows that it has dumped.
+	Extension, Version, Condition string
+	Owner                         string // "" if the session has the owner's privileges
 
-	IsUnlogged, HasPolicy, HasTriggers, FiresOnReplica bool
+	IsUnlogged, IsReadable, HasPolicy, HasTriggers, FiresOnReplica bool
+	// HasLooseColumn is set unless equal values are identical in all columns. '1 mon' equals '30 days'.
+	HasLooseColumn bool
+	// RejectsFull is set if a side would reject its updates under REPLICA IDENTITY FULL.
+	RejectsFull bool
 	// IsOfService is set if the application needs its rows, but no customer of the service can publish it.
 	IsOfService bool
 }
@@ -40,18 +44,34 @@ type uniqueIndex struct {
 
 type tablesByName map[string]table
 
-const identityFull = "f"
+const (
+	identityFull = "f"
+	noRows       = "WHERE false" // the Condition of a table that its extension does not have dumped
+)
 
 const relationsWithExtensions = `pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n
     ON n.oid OPERATOR(pg_catalog.=) relnamespace
   LEFT JOIN pg_catalog.pg_depend d ON classid OPERATOR(pg_catalog.=) c.tableoid
     AND objid OPERATOR(pg_catalog.=) c.oid AND deptype OPERATOR(pg_catalog.=) 'e'
   LEFT JOIN pg_catalog.pg_extension e ON e.oid OPERATOR(pg_catalog.=) refobjid
-WHERE ` + isUserSchema
+WHERE (` + isUserSchema + `
+  OR c.oid OPERATOR(pg_catalog.>=) 16384 AND nspname OPERATOR(pg_catalog.=) ANY ('{pg_catalog,information_schema}'))`
 
-// userRelations joins the relations whose data is the user's. pg_cron's have their own rules.
+// userRelations joins all relations that initdb has not created. copyJobs takes care of pg_cron's.
 const userRelations = relationsWithExtensions + `
-  AND (e.oid IS NULL OR c.oid OPERATOR(pg_catalog.=) ANY (extconfig) AND extname OPERATOR(pg_catalog.<>) 'pg_cron')`
+  AND coalesce(extname, '') OPERATOR(pg_catalog.<>) 'pg_cron'`
+
+const filledTables = userRelations + ` AND relkind OPERATOR(pg_catalog.=) ANY ('{r,m}')
+  AND pg_catalog.pg_relation_size(c.oid) OPERATOR(pg_catalog.>) 0`
+
+// isExactColumn is a condition on pg_attribute. What it does not know counts as loose.
+const isExactColumn = `(atttypid OPERATOR(pg_catalog.=) ANY ('{bool,int2,int4,int8,oid,uuid,date,time,timestamp,
+      timestamptz,bytea,inet,text,varchar}'::pg_catalog.regtype[])
+    OR atttypid OPERATOR(pg_catalog.=) ANY ('{numeric,bpchar}'::pg_catalog.regtype[])
+      AND atttypmod OPERATOR(pg_catalog.>=) 0
+    OR atttypid OPERATOR(pg_catalog.=) ANY (SELECT oid FROM pg_catalog.pg_type
+      WHERE typtype OPERATOR(pg_catalog.=) 'e'))
+  AND attcollation OPERATOR(pg_catalog.<>) ALL (SELECT oid FROM pg_catalog.pg_collation WHERE NOT collisdeterministic)`
 
 // isKeyColumn is a condition on pg_attribute and pg_index. It leaves out the columns of INCLUDE.
 const isKeyColumn = "attnum OPERATOR(pg_catalog.=) ANY (indkey[0:indnkeyatts OPERATOR(pg_catalog.-) 1])"
@@ -70,25 +90,29 @@ const selectTables = `SELECT pg_catalog.format('%I.%I', nspname, relname) AS nam
       AND indexprs IS NULL
     ORDER BY indisreplident DESC, indisprimary DESC, isUsable DESC, indnkeyatts, 1 LIMIT 1) best) AS index,
   pg_catalog.pg_table_size(c.oid) AS bytes, a.columns,
-    a.writable, a.types, a.order,
+    a.writable, a.types, a.order, a.hasLooseColumn,
   (SELECT pg_catalog.array_agg(attname ORDER BY attname) FROM pg_catalog.pg_index
     JOIN pg_catalog.pg_attribute ON attrelid OPERATOR(pg_catalog.=) indrelid
     AND ` + isKeyColumn + `
     WHERE indrelid OPERATOR(pg_catalog.=) c.oid AND indisvalid AND indimmediate
       AND CASE WHEN relreplident OPERATOR(pg_catalog.=) 'i' THEN indisreplident ELSE indisprimary END
     HAVING pg_catalog.bool_and(attgenerated OPERATOR(pg_catalog.=) '')) AS key,
-  relreplident AS identity, extname AS extension, condition,
+  relreplident AS identity, extname AS extension, extversion AS version, condition,
+  pg_catalog.has_table_privilege(c.oid, 'SELECT')
+    AND pg_catalog.has_schema_privilege(relnamespace, 'USAGE') AS isReadable,
   CASE WHEN NOT pg_catalog.pg_has_role(relowner, 'USAGE') THEN relowner::pg_catalog.regrole END AS owner,
   ` + isOfSupabaseAuth + ` AS isOfService,
   relpersistence OPERATOR(pg_catalog.=) 'u' AS isUnlogged, pg_catalog.row_security_active(c.oid) AS hasPolicy,
   relhasrules OR EXISTS (` + selectTriggers + `) AS hasTriggers,
   EXISTS (` + selectTriggers + ` AND tgenabled OPERATOR(pg_catalog.=) ANY ('{A,R}')) AS firesOnReplica
-FROM (SELECT c.*, nspname, extname, extcondition[pg_catalog.array_position(extconfig, c.oid)] AS condition
+FROM (SELECT c.*, nspname, extname, extversion, CASE WHEN e.oid IS NOT NULL
+    THEN coalesce(extcondition[pg_catalog.array_position(extconfig, c.oid)], '` + noRows + `') END AS condition
   FROM ` + userRelations + ` AND relkind OPERATOR(pg_catalog.=) 'r') c,
 LATERAL (SELECT pg_catalog.array_agg(attname ORDER BY attname) AS columns,
     pg_catalog.array_agg(attname
     ORDER BY attname) FILTER (WHERE attgenerated OPERATOR(pg_catalog.=) '') AS writable,
     pg_catalog.string_agg(attname, ',' ORDER BY attnum) AS order,
+    pg_catalog.bool_or(NOT (` + isExactColumn + `)) AS hasLooseColumn,
     pg_catalog.string_agg(pg_catalog.format_type(atttypid, atttypmod), ',' ORDER BY attname) AS types
   FROM pg_catalog.pg_attribute WHERE attrelid OPERATOR(pg_catalog.=) c.oid AND attnum OPERATOR(pg_catalog.>) 0
     AND NOT attisdropped) a
@@ -98,6 +122,7 @@ func (s *session) listTables(ctx context.Context) ([]table, error) {
 	all, err := queryRows[table](ctx, s, selectTables)
 	for i, t := range all {
 		all[i].Name, all[i].Types = normalizeNames(t.Name), normalizeNames(t.Types)
+		all[i].RejectsFull = s.newMajor >= 18 && len(t.Writable) < len(t.Columns)
 		for _, columns := range [][]string{t.Columns, t.Writable, t.Key} {
 			for j, name := range columns {
 				columns[j] = quote.Identifier(name)
@@ -118,11 +143,13 @@ func sumBytes(tables []table) (sum int64) {
 	return sum
 }
 
-// hasKey reports whether replication finds the table's rows by an index. PostgreSQL 18 rejects updates under FULL with
-// a generated column.
+// hasKey reports whether replication finds the table's rows by an index.
 func (t table) hasKey() bool {
-	return len(t.Key) > 0 && t.Identity != "n" && (t.Identity != identityFull || len(t.Writable) == len(t.Columns))
+	return len(t.Key) > 0 && t.Identity != "n" && (t.Identity != identityFull || !t.RejectsFull)
 }
+
+// isAmbiguous reports whether replication can change another row than the sending side has.
+func (t table) isAmbiguous() bool { return len(t.Key) == 0 && !t.canUseIndex() && t.HasLooseColumn }
 
 // canUseIndex reports whether a table without a replica identity has a unique index that can become it.
 func (t table) canUseIndex() bool {
@@ -174,7 +201,7 @@ func (l *link) sortTables(ctx context.Context) error {
 		return err
 	}
 	l.replicated, l.unreplicated = nil, nil
-	var keyless, incomparable []string
+	var keyless, incomparable, generated []string
 	for _, t := range all {
 		canCompare, err := l.from.canCompareRows(ctx, t)
 		if err != nil {
@@ -187,6 +214,8 @@ func (l *link) sortTables(ctx context.Context) error {
 			l.unreplicated = append(l.unreplicated, t)
 		case canCompare:
 			keyless = append(keyless, t.Name)
+		case len(t.Key) > 0 && t.RejectsFull:
+			generated = append(generated, t.Name)
 		default:
 			incomparable = append(incomparable, t.Name)
 		}
@@ -197,6 +226,9 @@ func (l *link) sortTables(ctx context.Context) error {
 		"IDENTITY FULL, or -e keyless=copy to copy such tables during the outage")
 	l.refuseNamed("", tables+broken+", and a column that REPLICA IDENTITY FULL cannot compare", incomparable,
 		"give each table a primary key; or add -e keyless=full,copy, which copies these during the outage")
+	l.refuseNamed("", tables+" have a generated column and REPLICA IDENTITY FULL, under which PostgreSQL 18 rejects "+
+		"their updates", generated, "run ALTER TABLE ... REPLICA IDENTITY DEFAULT on the source; or add "+
+		"-e keyless=full,copy, which copies these during the outage")
 	l.refuseNamed("", "row-level security hides rows of "+l.database+" from "+l.Source.User,
 		listNames(filter(all, func(t table) bool { return t.HasPolicy && (t.Owner == "" || t.IsOfService) })),
 		"on the source: ALTER ROLE "+quote.Identifier(l.Source.User)+" BYPASSRLS")
@@ -229,20 +261,24 @@ func (l *link) matchTables(ctx context.Context) error {
 	})
 	l.refuseNamed("", "tables of "+l.database+" are missing on "+l.to.name+", or have other columns there",
 		listNames(different), l.adviseSchemaChange())
+	l.requireColumnOrder(different)
 	return nil
 }
 
-// ensureIdentity gives a table a replica identity if it has none. The receiving side needs the same index to find the
-// rows, so it gets it first.
+// ensureIdentity gives a table a replica identity if it has none. The receiving side needs the same one to find the
+// rows, and for the user's own publications, so it gets it first.
 func (l *link) ensureIdentity(ctx context.Context, t table) error {
 	if t.hasKey() || t.Identity == identityFull {
 		return nil
 	}
 	received := l.received[t.Name]
-	if !t.canUseIndex() || received.Identity == identityFull {
+	if received.Identity == identityFull {
 		return l.from.setIdentity(ctx, t, "FULL")
 	}
-	identity := "USING INDEX " + quote.Identifier(t.Index.Name)
+	identity := "FULL"
+	if t.canUseIndex() {
+		identity = "USING INDEX " + quote.Identifier(t.Index.Name)
+	}
 	if err := l.to.setIdentity(ctx, received, identity); err != nil {
 		return err
 	}

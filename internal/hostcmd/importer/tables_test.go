@@ -18,6 +18,10 @@ func TestNoTableIsPublishedWithoutAnIdentity(t *testing.T) {
 		"full json": {table{Identity: "f"}, false, [4]transfer{refused, refused, unreplicated, unreplicated}},
 		"unique": {table{Identity: "d", Index: uniqueIndex{IsUsable: true}}, false,
 			[4]transfer{replicated, replicated, replicated, replicated}},
+		"full, generated": {table{Key: key, Identity: "f", Columns: []string{"id", "g"}, Writable: key}, false,
+			[4]transfer{replicated, replicated, replicated, replicated}},
+		"the same on 18": {table{Key: key, Identity: "f", RejectsFull: true}, false,
+			[4]transfer{refused, refused, unreplicated, unreplicated}},
 		"unlogged": {table{Key: key, IsUnlogged: true}, false,
 			[4]transfer{unreplicated, unreplicated, unreplicated, unreplicated}},
 	} {

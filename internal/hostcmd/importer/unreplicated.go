@@ -8,13 +8,18 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
 )
 
 // copyUnreplicated copies what logical replication leaves out. It also runs before the outage, so that the outage has
 // little left to copy, and errors show up early.
 func (l *link) copyUnreplicated(ctx context.Context) error {
+	if l.name == Reverse { // the source's digests are about to change
+		forget := factFence.formatDelete() + " AND name OPERATOR(pg_catalog.<>) " + literal(fenceLocation)
+		if err := l.to.exec(ctx, forget); err != nil {
+			return err
+		}
+	}
 	for _, do := range []step{l.reloadUnreplicatedTables, l.copyLargeObjects, l.copySequences} {
 		if err := do(ctx); hasState(err, stateNoPrivilege) {
 			return fmt.Errorf("%w: on the source, grant that privilege to %s, and run this again", err, l.Source.User)
@@ -26,11 +31,15 @@ func (l *link) copyUnreplicated(ctx context.Context) error {
 }
 
 func (l *link) reloadUnreplicatedTables(ctx context.Context) error {
+	return l.reloadTables(ctx, l.unreplicated)
+}
+
+func (l *link) reloadTables(ctx context.Context, tables []table) error {
 	if err := l.to.requireBlocked(ctx); err != nil {
 		return err
 	}
 	l.progress.set(gauge.Reading{What: "unreplicated data of " + l.database})
-	for _, t := range l.unreplicated {
+	for _, t := range tables {
 		if err := l.reloadTable(ctx, t); err != nil {
 			return fmt.Errorf("%s: %w", t.Name, err)
 		}
@@ -41,39 +50,32 @@ func (l *link) reloadUnreplicatedTables(ctx context.Context) error {
 // sequenceInfo is a sequence of a user or of an extension.
 type sequenceInfo struct {
 	Name, Extension string
-	// IsData is set unless it belongs to an extension that does not have it dumped.
-	IsData, IsReadable, IsWritable bool
+	IsReadable      bool
 }
 
 const selectSequenceInfo = `SELECT c.oid::pg_catalog.regclass AS name, extname AS extension,
-  e.oid IS NULL OR c.oid OPERATOR(pg_catalog.=) ANY (extconfig) AND extname OPERATOR(pg_catalog.<>) 'pg_cron' AS isData,
-  pg_catalog.has_table_privilege(c.oid, 'UPDATE') AS isWritable,
   pg_catalog.has_table_privilege(c.oid, 'SELECT') AND pg_catalog.has_schema_privilege(n.oid, 'USAGE') AS isReadable
-FROM ` + relationsWithExtensions + ` AND relkind OPERATOR(pg_catalog.=) 'S'`
+FROM ` + userRelations + ` AND relkind OPERATOR(pg_catalog.=) 'S'`
 
-// listSequences returns the sequences to copy. Two versions of an extension may disagree on which of its own are data.
+// listSequences returns the sequences to copy. Another version of an extension may lack one.
 func (l *link) listSequences(ctx context.Context) (names []string, err error) {
 	from, to, err := readBoth(ctx, l, func(s *session, ctx context.Context) ([]sequenceInfo, error) {
 		return queryRows[sequenceInfo](ctx, s, selectSequenceInfo)
 	})
-	received := map[string]sequenceInfo{}
+	received, unreadable := map[string]sequenceInfo{}, facts{}
 	for _, s := range to {
 		received[normalizeNames(s.Name)] = s
 	}
 	for _, s := range from {
 		switch other, exists := received[normalizeNames(s.Name)]; {
-		case s.Extension != "" && !exists, !s.IsData && !other.IsData, l.Excluded.HasExtension(s.Extension):
+		case s.Extension != "" && !exists, l.Excluded.HasExtension(s.Extension):
 		case s.Extension != "" && (!s.IsReadable || !other.IsReadable):
-			l.warn("the value of " + s.Name + " in " + l.database + " is not copied; for that, run on the source: " +
-				"GRANT SELECT, UPDATE ON " + s.Name + " TO " + quote.Identifier(l.Source.User))
-		case !s.IsData && !s.IsWritable: // checkRollbackRights sees only what the source's version dumps
-			l.warn("if " + s.Name + " in " + l.database + " is used, a rollback needs on the source: GRANT UPDATE ON " +
-				s.Name + " TO " + quote.Identifier(l.Source.User))
-			fallthrough
+			unreadable[s.Name] = s.Extension
 		default:
 			names = append(names, quoteRelation(s.Name))
 		}
 	}
+	l.requireReadable(unreadable)
 	return names, err
 }
 
@@ -104,20 +106,23 @@ func (l *link) copySequences(ctx context.Context) error {
 	return err
 }
 
+func (t table) formatDigest(columns []string) string {
+	return "SELECT pg_catalog.sum(" + formatHash(columns) + ") FROM ONLY " + quoteRelation(t.Name) + " " + t.Condition
+}
+
 // reloadTable replaces the rows of a table if they differ.
 func (l *link) reloadTable(ctx context.Context, sent table) error {
 	received := l.received[sent.Name]
 	// Another version of an extension may have other columns.
 	columns := intersect(sent.Writable, received.Writable)
-	conditions := map[*session]string{l.from: sent.Condition, l.to: received.Condition}
+	queries := map[*session]string{l.from: sent.formatDigest(columns), l.to: received.formatDigest(columns)}
 	from, to, err := readBoth(ctx, l, func(s *session, ctx context.Context) (string, error) {
-		return s.queryValue(ctx, "SELECT pg_catalog.sum("+formatHash(columns)+") FROM ONLY "+quoteRelation(sent.Name)+" "+
-			conditions[s])
+		return s.queryValue(ctx, queries[s])
 	})
 	if err != nil {
 		return err
 	}
-	if from == to {
+	if l.digests[sent.Name] = from + " " + queries[l.from]; from == to {
 		return nil
 	}
 	steps, err := l.to.planReload(ctx, []string{sent.Name})

@@ -56,7 +56,7 @@ func TestAProofOfFormat6IsVoid(t *testing.T) {
 		p.local.answers["'verified') found"] = `{"name": "s.t", "value": "` + stored + `"}`
 		l := (&task{Request: p.request}).newLink("app")
 		l.replicated, l.fingerprint = []table{{Name: "s.t"}}, "1 1"
-		due, _, err := l.listUnverified(t.Context())
+		due, _, _, err := l.listUnverified(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -43,8 +45,10 @@ type healthWatch struct {
 	errorCount string
 	// failures counts the looks that have found a new error, from firstFailure to lastFailure.
 	failures                  int
-	failuresInARow            int // while the slot was in use
 	firstFailure, lastFailure time.Time
+	// errors counts the subscription's errors that have followed each other while both servers responded.
+	errors    int
+	lastError time.Time
 }
 
 // check returns an error if the wait is hopeless. failure is that of the wait's own queries, or nil.
@@ -62,15 +66,18 @@ func (w *healthWatch) check(ctx context.Context, failure error) (slotState, erro
   FROM pg_catalog.pg_stat_subscription_stats s, pg_catalog.json_each_text(pg_catalog.to_json(s))
   WHERE key OPERATOR(pg_catalog.~) '_error_count$' AND subid OPERATOR(pg_catalog.=) `+l.subscription())
 	failure = cmp.Or(failure, err)
-	if !slot.IsActive || w.errorCount != "" && count != w.errorCount {
+	hasNewError := w.errorCount != "" && count != w.errorCount
+	if failure != nil || time.Since(w.lastError) > time.Minute {
+		w.errors = 0
+	}
+	if failure == nil && hasNewError {
+		w.errors, w.lastError = w.errors+1, time.Now()
+	}
+	if !slot.IsActive || hasNewError {
 		failure = cmp.Or(failure, errFailing)
 	}
 	w.errorCount = count
-	if w.failuresInARow++; !slot.IsActive {
-		w.failuresInARow = 0
-	}
 	if failure == nil {
-		w.failuresInARow = 0
 		return slot, nil
 	}
 	if time.Since(w.lastFailure) > time.Hour { // the copy of a large table fails only now and then
@@ -81,25 +88,44 @@ func (w *healthWatch) check(ctx context.Context, failure error) (slotState, erro
 		return slot, nil
 	}
 	if errors.Is(failure, errFailing) {
-		return slot, l.blameSubscription(failure)
+		return slot, l.blameSubscription(ctx, failure)
 	}
 	return slot, failure
 }
 
 var errFailing = errors.New("its subscription keeps failing")
 
-// blameSubscription has the caller quote the new cluster's log. That of the source cannot be read.
-func (l *link) blameSubscription(failure error) error {
-	if l.name == Reverse {
-		return fmt.Errorf("%w; the log of %s has the table and the error, if there is one", failure, l.to.name)
+// selectLogEnd needs a superuser. Without the logging collector, the log is the server's standard error.
+const selectLogEnd = `SELECT pg_catalog.encode(pg_catalog.pg_read_binary_file(path,
+  GREATEST(size OPERATOR(pg_catalog.-) 65536, 0), 65536), 'escape')
+FROM coalesce(pg_catalog.pg_current_logfile(), '/proc/self/fd/2') path, pg_catalog.pg_stat_file(path)
+  WHERE size OPERATOR(pg_catalog.>) 0`
+
+var applyError = regexp.MustCompile(`ERROR: +(.*)\n(?:.*\n){0,2}?.*replication origin`)
+
+// blameSubscription has the caller quote the new cluster's log. If that of the source cannot be read, it names the
+// changes that wait.
+func (l *link) blameSubscription(ctx context.Context, failure error) error {
+	if l.name == Forward {
+		l.reply.FailingDatabase = l.database
+		return failure
 	}
-	l.reply.FailingDatabase = l.database
-	return failure
+	log, _ := l.to.queryValue(ctx, selectLogEnd)
+	if found := applyError.FindAllStringSubmatch(log, -1); found != nil {
+		return fmt.Errorf("%w; %s has logged: %.400s", failure, l.to.name, found[len(found)-1][1])
+	}
+	failure = fmt.Errorf("%w; the log of %s has the error, if there is one", failure, l.to.name)
+	if !errors.Is(failure, errFailing) { // clients may be waiting
+		return failure
+	}
+	waiting, _ := l.readSlotChanges(ctx, "0/0", "100")
+	return fmt.Errorf("%w. The first changes that wait are: %s", failure, joinNames(lists.Map(waiting.listNames(),
+		func(name string) string { return name + " (" + waiting[name] + ")" })))
 }
 
 // hasGivenUp is quicker for a table that fails while both servers work.
 func (w *healthWatch) hasGivenUp() bool {
-	return w.failures >= 5 && time.Since(w.firstFailure) >= retryTimeout || w.failuresInARow >= 10
+	return w.failures >= 5 && time.Since(w.firstFailure) >= retryTimeout || w.errors >= 2
 }
 
 // pendingTable is a table whose first copy has not ended.
@@ -145,6 +171,9 @@ func (l *link) awaitTables(ctx context.Context) error {
 			}
 			if orphans, err = l.recopyOrphans(ctx, pending, orphans); err != nil {
 				return err
+			}
+			if len(orphans) > 0 { // they fail until they are copied again
+				watch.errors = 0
 			}
 		}
 		if err := modules.Pause(ctx, min(2*time.Second, max(200*time.Millisecond, 10*time.Since(began)))); err != nil {
@@ -199,7 +228,11 @@ func (l *link) recopyOrphans(ctx context.Context, pending []pendingTable, suspec
 }
 
 func (l *link) sendMarker(ctx context.Context, token string) error {
-	return l.from.exec(ctx, "DELETE FROM "+l.markers(), "INSERT INTO "+l.markers()+" VALUES ("+literal(token)+")")
+	return l.from.exec(ctx, l.formatMarker(token))
+}
+
+func (l *link) formatMarker(token string) string {
+	return "DELETE FROM " + l.markers() + "; INSERT INTO " + l.markers() + " VALUES (" + literal(token) + ")"
 }
 
 // awaitMarker returns once the receiving side has all that the sending side had committed at the call.

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A trigger on each table of the receiving side records the transactions that write there. Unlike a statistics counter,
+// A trigger on each table of a blocked side records the transactions that write there. Unlike a statistics counter,
 // the record commits with the write, and survives a crash or a failover with it. It is a statement trigger, so it costs
 // the subscription nothing for a row.
 
@@ -20,7 +20,8 @@ IF pg_catalog.current_setting('pgrun_import.has_written', true) OPERATOR(pg_cata
   RETURN NULL;
 END IF;
 PERFORM pg_catalog.set_config('pgrun_import.has_written', 'yes', true);
-INSERT INTO pgrun_import.facts VALUES ('written', TG_RELID::pg_catalog.regclass, session_user);
+INSERT INTO pgrun_import.facts VALUES ('written', TG_RELID::pg_catalog.regclass,
+  pg_catalog.concat(TG_OP, ' by ', session_user));
 RETURN NULL;
 END`
 
@@ -37,38 +38,44 @@ const (
 
 // listUnwatched returns the tables that need the trigger and lack it. A statement fires only the triggers of the table
 // that it names, so parents need one too.
-func (l *link) listUnwatched(ctx context.Context) ([]string, error) {
-	return l.to.queryList(ctx, `WITH RECURSIVE wanted(id) AS (
-  SELECT pg_catalog.to_regclass(name)::pg_catalog.oid FROM pg_catalog.unnest(`+literals(listNames(l.replicated))+`) name
+func (s *session) listUnwatched(ctx context.Context, tables []string) ([]string, error) {
+	return s.queryList(ctx, `WITH RECURSIVE wanted(id) AS (
+  SELECT pg_catalog.to_regclass(name)::pg_catalog.oid FROM pg_catalog.unnest(`+literals(tables)+`) name
   UNION SELECT inhparent FROM wanted JOIN pg_catalog.pg_inherits ON inhrelid OPERATOR(pg_catalog.=) id)
 SELECT id::pg_catalog.regclass FROM wanted WHERE id IS NOT NULL AND NOT EXISTS (SELECT FROM `+writeTriggers+`
   AND tgrelid OPERATOR(pg_catalog.=) id AND tgenabled OPERATOR(pg_catalog.=) 'A')`)
 }
 
-// watchWrites creates the missing triggers. Each has its own transaction, which cannot deadlock with the subscription.
+// watchWrites watches the replicated tables of the receiving side.
 func (l *link) watchWrites(ctx context.Context) error {
 	if err := l.to.requireBlocked(ctx); err != nil {
-		return err
-	}
-	body, err := l.to.queryValue(ctx, "SELECT prosrc FROM pg_catalog.pg_proc WHERE oid"+isWriteFunction)
-	if err != nil {
-		return err
-	}
-	if body != recordWrite {
-		if err := l.to.exec(ctx, formatWriteFunction(recordWrite)); err != nil {
-			return err
-		}
-	}
-	tables, err := l.listUnwatched(ctx)
-	if len(tables) == 0 {
 		return err
 	}
 	if err := l.catchUp(ctx); err != nil { // a long transaction of the subscription would hold the locks
 		return err
 	}
+	return l.watchTables(ctx, l.to, listNames(l.replicated), commitLazily)
+}
+
+// watchTables creates the missing triggers. Each has its own transaction, which cannot deadlock with the subscription,
+// and which ends with the given statement.
+func (l *link) watchTables(ctx context.Context, s *session, tables []string, last string) error {
+	body, err := s.queryValue(ctx, "SELECT prosrc FROM pg_catalog.pg_proc WHERE oid"+isWriteFunction)
+	if err != nil {
+		return err
+	}
+	if body != recordWrite {
+		if err := s.exec(ctx, formatWriteFunction(recordWrite), last); err != nil {
+			return err
+		}
+	}
+	unwatched, err := s.listUnwatched(ctx, tables)
+	if err != nil {
+		return err
+	}
 	var denied []string
-	for _, name := range tables {
-		switch err := l.to.watchTable(ctx, name); {
+	for _, name := range unwatched {
+		switch err := s.watchTable(ctx, name, last); {
 		case hasState(err, stateNoPrivilege):
 			denied = append(denied, name)
 		case err != nil:
@@ -76,17 +83,17 @@ func (l *link) watchWrites(ctx context.Context) error {
 		}
 		l.progress.beat()
 	}
-	l.warnNamed(l.to.server.User+" may not create triggers on these tables of "+l.database+" on "+l.to.name+
-		", so a write to them during this run would go unnoticed", denied)
+	l.warnNamed(s.server.User+" may not create triggers on these tables of "+l.database+" on "+s.name+
+		", so a write to them would go unnoticed", denied)
 	return nil
 }
 
-func (s *session) watchTable(ctx context.Context, name string) error {
+func (s *session) watchTable(ctx context.Context, name, last string) error {
 	enable := "ALTER TABLE ONLY " + name + " ENABLE ALWAYS TRIGGER " + Forward
 	err := s.execYielding(ctx, "CREATE TRIGGER "+Forward+" BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON "+name+
-		" EXECUTE FUNCTION pgrun_import.record_write()", enable, commitLazily)
+		" EXECUTE FUNCTION pgrun_import.record_write()", enable, commitLazily, last)
 	if hasState(err, "42710") { // duplicate_object: somebody has disabled it
-		return s.execYielding(ctx, enable)
+		return s.execYielding(ctx, enable, last)
 	}
 	return err
 }

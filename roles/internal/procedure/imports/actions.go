@@ -59,13 +59,14 @@ const (
 type variables struct {
 	source                                       *importer.Source // nil without -e from
 	databases, excludeSchemas, excludeExtensions nameList
+	accepted                                     nameList
 	keyless                                      string
 	isRehearsal, recopies, finishes, hasConsent  bool
 }
 
 func parseVariables(given map[string]string) (variables, error) {
 	v := variables{
-		databases: nameList(given["databases"]), keyless: given["keyless"],
+		databases: nameList(given["databases"]), keyless: given["keyless"], accepted: nameList(given["accept"]),
 		excludeSchemas: nameList(given["exclude_schemas"]), excludeExtensions: nameList(given["exclude_extensions"]),
 		isRehearsal: given["rehearse"] != "", hasConsent: given["consent"] != "",
 		recopies: given["recopy"] == "true", finishes: given["finish"] == "true",
@@ -108,6 +109,8 @@ func (i Import) Actions() []runner.Action {
 	keyless := newChoice("keyless", "for tables without a key: REPLICA IDENTITY FULL, or a copy during the outage",
 		"full", "copy")
 	recopy := newChoice("recopy", "true, to copy the tables again whose checksums differ", "true", "false")
+	accept := runner.Variable{Name: "accept", Form: "NAMES",
+		What: "the objects that may differ or stay behind, as a refusal names them"}
 	ifNew := runner.OptionalConsent()
 	ifNew.When, ifNew.Unless = "from", "rehearse"
 	return []runner.Action{
@@ -117,7 +120,7 @@ func (i Import) Actions() []runner.Action {
 			{Name: "exclude_schemas", Form: "NAMES", What: "the schemas to leave out, with commas"},
 			{Name: "exclude_extensions", Form: "NAMES", What: "the extensions to leave out, with commas"},
 			newChoice("rehearse", "true, to only try the import on a scratch server", "true"),
-			keyless, recopy, ifNew,
+			keyless, recopy, accept, ifNew,
 			newChoice("ignore", risks, "passwords", "jobs", "mappings", "publications", "disk", ignorePatroni, ignoreSchema,
 				ignoreRights, importer.IgnoreObjects, importer.IgnoreSamples),
 		}},
@@ -127,15 +130,15 @@ func (i Import) Actions() []runner.Action {
 		{Name: importstate.Switchable, Unanimous: true, Do: i.newAction(onLeader((*participant).checkSwitchover)),
 			Takes: []runner.Variable{
 				newChoice("finish", "true, to end reverse replication after the switchover", "true", "false"), keyless, recopy,
-				newChoice("ignore", risks, ignoreSchema, "passwords", "databases", importer.IgnoreRollback, ignoreSource,
-					ignoreRights),
+				accept, newChoice("ignore", risks, ignoreSchema, "passwords", "databases", importer.IgnoreRollback, ignoreSource,
+					ignoreRights, importer.IgnoreWrites),
 				runner.Consent(),
 			}},
 		{Name: importstate.Switch, Do: i.newAction(unlessCheck(onLeader((*participant).switchClients)))},
 		{Name: importstate.Undoable, Unanimous: true, Do: i.newAction(onLeader((*participant).checkUndo)),
 			Takes: []runner.Variable{
-				keyless, recopy, newChoice("ignore", risks, ignoreSchema, "databases", ignoreRows, ignoreSource, ignoreRights,
-					importer.IgnoreChecksums),
+				keyless, recopy, accept, newChoice("ignore", risks, ignoreSchema, "databases", ignoreRows, ignoreSource,
+					ignoreRights, importer.IgnoreChecksums, importer.IgnoreWrites),
 				runner.Consent(),
 			}},
 		{Name: importstate.Undo, Do: i.newAction(unlessCheck((*participant).undoImport))},
@@ -252,6 +255,11 @@ func (p *participant) isIn(phases ...importstate.Phase) bool {
 func ignoring(value string) override.Option { return override.Option{Variable: "ignore", Value: value} }
 
 func (p *participant) ignores(value string) bool { return ignoring(value).IsGiven(p.Observer) }
+
+// listAccepted returns the values of -e accept of this run and of earlier ones.
+func (p *participant) listAccepted() []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(p.plan.Accepted, p.run.given.accepted.sorted()))))
+}
 
 // savePlan stores the plan as a step. It fails if another run has changed the state.
 func (p *participant) savePlan(ctx context.Context) error { return p.enterPhase(ctx, p.plan.Phase) }

@@ -82,6 +82,7 @@ func (p *participant) draftPlan() (*importstate.Plan, error) {
 	plan := &importstate.Plan{Phase: importstate.Following, ID: rand.Text(), Databases: given.databases.sorted(),
 		Keyless: given.keyless}
 	plan.Excluded.Schemas, plan.Excluded.Extensions = given.excludeSchemas.sorted(), given.excludeExtensions.sorted()
+	plan.Accepted = given.accepted.sorted()
 	plan.Replace(p.plan)
 	if given.source != nil {
 		plan.Source = *given.source
@@ -92,7 +93,7 @@ func (p *participant) draftPlan() (*importstate.Plan, error) {
 			Next("name the source: -e from=postgresql://ROLE@HOST:PORT")
 	}
 	plan.Source, plan.Keyless = p.plan.Source, cmp.Or(plan.Keyless, p.plan.Keyless)
-	if len(plan.Databases) == 0 {
+	if plan.Accepted = p.listAccepted(); len(plan.Databases) == 0 {
 		plan.Databases = p.plan.Databases
 	}
 	if len(plan.Excluded.Schemas)+len(plan.Excluded.Extensions) == 0 {
@@ -256,8 +257,8 @@ func (p *participant) beginImport(ctx context.Context) error {
 		return errLeaderChanged
 	case p.run.newPlan != nil:
 		p.plan = p.run.newPlan
-	case keyless != "" && keyless != p.plan.Keyless:
-		p.plan.Keyless = keyless
+	case keyless != "" && keyless != p.plan.Keyless, len(p.listAccepted()) > len(p.plan.Accepted):
+		p.plan.Keyless, p.plan.Accepted = cmp.Or(keyless, p.plan.Keyless), p.listAccepted()
 	case p.plan.IsCopied:
 		return nil
 	}

@@ -213,7 +213,7 @@ func (p *participant) planOutage(outage time.Duration, format string, args ...an
 
 // prepareHandover brings the receiving side up to date while clients still write.
 func (p *participant) prepareHandover(ctx context.Context, way direction) error {
-	p.plan.Keyless = cmp.Or(p.run.given.keyless, p.plan.Keyless)
+	p.plan.Keyless, p.plan.Accepted = cmp.Or(p.run.given.keyless, p.plan.Keyless), p.listAccepted()
 	request := p.newRequest(importer.Copy, way)
 	request.IsHandover = true
 	_, err := p.runCopy(ctx, request)

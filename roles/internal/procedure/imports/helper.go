@@ -45,8 +45,8 @@ func (p *participant) newRequest(operation importer.Operation, way direction) im
 	section := runner.Section[*postgres.Role](p.View)
 	r := importer.Request{
 		Operation: operation, IsReverse: way == reverse, IsLeader: p.isLeader, LeftOut: p.plan.LeftOut,
-		Excluded: p.plan.Excluded,
-		ID:       p.plan.ID, Source: p.plan.Source, Databases: p.plan.Databases, IsCopied: p.plan.IsCopied,
+		Excluded: p.plan.Excluded, Accepted: p.listAccepted(),
+		ID: p.plan.ID, Source: p.plan.Source, Databases: p.plan.Databases, IsCopied: p.plan.IsCopied,
 		HasRollback: p.plan.HasRollback && !p.plan.IsForced, Keyless: cmp.Or(p.run.given.keyless, p.plan.Keyless),
 		Recopies: p.run.given.recopies, IgnoresSchema: p.ignores(ignoreSchema), IgnoresSource: p.ignores(ignoreSource),
 		Bin: member.Server(p.View).Bin, Major: member.Major(p.View), IgnoresRights: p.ignores(ignoreRights),
@@ -105,15 +105,17 @@ func (p *participant) refuseObstacles(reply importer.Reply) error {
 	var risks override.Risks
 	var open []importer.Obstacle
 	for _, o := range reply.Obstacles {
-		if o.Ignore != "" {
-			risks.Add(p.Observer, ignoring(o.Ignore), runner.Refusing("%s", o.What).Next("%s", o.Fix))
+		if risk := runner.Refusing("%s", o.What).Next("%s", o.Fix); o.Ignore != "" {
+			risks.Add(p.Observer, ignoring(o.Ignore), risk)
+		} else if o.Accept != "" {
+			risks.Refuse(p.Observer, "accept", strings.Split(o.Accept, ","), risk)
 		}
 		if o.Ignore == "" || !p.ignores(o.Ignore) {
 			open = append(open, o)
 		}
 	}
 	err := risks.Settle(p.Target)
-	if slices.ContainsFunc(open, func(o importer.Obstacle) bool { return o.Ignore == "" }) {
+	if slices.ContainsFunc(open, func(o importer.Obstacle) bool { return o.Ignore+o.Accept == "" }) {
 		err = listObstacles(open)
 	}
 	if reply.Failure != "" {
@@ -124,9 +126,12 @@ func (p *participant) refuseObstacles(reply importer.Reply) error {
 
 // listObstacles numbers the fixes if there are several, and gives each obstacle the number of its own.
 func listObstacles(all []importer.Obstacle) error {
-	var lines, fixes []string
+	var lines, fixes, accepts []string
 	for _, o := range all {
 		fixes = lists.AppendNew(fixes, o.Fix)
+		if o.Accept != "" {
+			accepts = append(accepts, o.Accept)
+		}
 		if slices.ContainsFunc(all, func(other importer.Obstacle) bool { return other.Fix != o.Fix }) {
 			o.What = fmt.Sprintf("(%d) %s", slices.Index(fixes, o.Fix)+1, o.What)
 		}
@@ -136,6 +141,9 @@ func listObstacles(all []importer.Obstacle) error {
 		for i, fix := range fixes {
 			fixes[i] = fmt.Sprintf("(%d) %s", i+1, fix)
 		}
+	}
+	if len(accepts) > 0 {
+		fixes = append(fixes, "some of this can be accepted as it is, with -e accept="+strings.Join(accepts, ","))
 	}
 	return &runner.Refusal{What: errors.New(strings.Join(lines, "\n")), Steps: fixes}
 }
@@ -217,9 +225,16 @@ func (p *participant) operate(ctx context.Context, h modules.Host, operation imp
 		p.run.blockedAt = reply.BlockedAt
 	}
 	if operation == importer.Unsubscribe && way == reverse && reply.Failure != "" {
-		return modules.Hint(p.reportOutcome(ctx, reply), "if the source is gone for good, add -e ignore=source")
+		return hintAtLostSource(p.reportOutcome(ctx, reply))
 	}
 	return p.reportOutcome(ctx, reply)
+}
+
+func hintAtLostSource(err error) error {
+	if runner.IsRefused(err) {
+		return err
+	}
+	return modules.Hint(err, "if the source is gone for good, add -e ignore=source")
 }
 
 // reportOutcome is like refuseObstacles, and reports an operation's notes.

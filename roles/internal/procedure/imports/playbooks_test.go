@@ -188,7 +188,7 @@ func TestTheOrderOfASwitchover(t *testing.T) {
 	runPlaybookCases(t, importstate.Switchover().Steps, map[string]playbookCase{
 		"a copy that differs": {plan: planIn(importstate.Following), refused: "copy", problem: "an obstacle", events: "copy"},
 		"without a rollback": {plan: planIn(importstate.Following), given: "ignore=rollback", refused: "review",
-			risk: importer.IgnoreRollback, events: "copy, drain, open, ports closed=false, " + cleaned,
+			risk: importer.IgnoreRollback, events: "copy, drain, open, ports closed=false, prove, " + cleaned,
 			phase: importstate.Switched},
 		"no rollback can be prepared": {plan: planIn(importstate.Following), refused: "stage reverse",
 			problem: "an obstacle", events: "copy, stage reverse"},
@@ -197,7 +197,11 @@ func TestTheOrderOfASwitchover(t *testing.T) {
 		"interrupted in the drain": {plan: planIn(importstate.Switching), refused: "review", problem: "an obstacle",
 			events: "reopen", phase: importstate.Following},
 		"interrupted with clients in": {plan: planIn(importstate.Opening), refused: "retract",
-			events: "retract, open, ports closed=false, " + cleaned, phase: importstate.Switched},
+			events: "retract, open, ports closed=false, prove, " + cleaned, phase: importstate.Switched},
+		"a late write": {plan: planIn(importstate.Switched), refused: "prove", risk: importer.IgnoreWrites,
+			problem: "an obstacle", events: "prove, " + cleaned},
+		"a finish after that": {plan: planWithRollback(), given: "finish=true", refused: "prove",
+			risk: importer.IgnoreWrites, problem: "an obstacle"},
 		"repeated":     {plan: planWithRollback()},
 		"finish=false": {plan: planWithRollback(), given: "finish=false"},
 		"finish": {plan: planIn(importstate.Switched), given: "finish=true",
@@ -224,7 +228,8 @@ func TestTheOrderOfAnUndo(t *testing.T) {
 		"a copy that differs": {plan: planWithRollback(), refused: "copy reverse", problem: "an obstacle",
 			events: "copy reverse"},
 		"with all rows": {plan: planWithRollback(), phase: importstate.Undone, events: "copy reverse, drain reverse, " +
-			"ports closed=true, open reverse, unsubscribe, unsubscribe reverse, release slots, unpublish reverse, remove"},
+			"ports closed=true, open reverse, prove reverse, unsubscribe, unsubscribe reverse, release slots, " +
+			"unpublish reverse, remove"},
 		"a drain that fails": {plan: planWithRollback(), refused: "drain reverse", problem: "an obstacle",
 			events: "copy reverse, drain reverse, reopen reverse"},
 		"nothing is dropped until the source is open": {plan: planWithRollback(), refused: "open reverse",

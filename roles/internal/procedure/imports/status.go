@@ -59,7 +59,7 @@ func (r *statusReport) addImport(ctx context.Context, isPrimary bool, blocked []
 	}
 	var err error
 	known := len(r.status.Findings)
-	if isPrimary && (p.Phase == importstate.Following || p.Phase == importstate.Switched && p.HasRollback && !p.IsForced) {
+	if isPrimary && (p.Phase == importstate.Following || p.Phase == importstate.Switched && !p.IsForced) {
 		err = r.addReplication(ctx)
 	}
 	// Only a leader without a fault knows that the switchover is the next step.
@@ -118,12 +118,18 @@ func (r *statusReport) addPhase() {
 
 func (r *statusReport) addReplication(ctx context.Context) error {
 	var err error
-	if r.seen, err = readStatus(ctx, r.Observer); err != nil {
+	var opened []string // before the switchover, a database may not exist yet
+	if r.plan.Phase == importstate.Switched {
+		opened = r.plan.Databases
+	}
+	if r.seen, err = readStatus(ctx, r.Observer, opened...); err != nil {
 		return err
 	}
 	r.addMismatches()
 	if r.plan.Phase == importstate.Switched {
-		r.addBackward()
+		if r.addUnfenced(); r.plan.HasRollback {
+			r.addBackward()
+		}
 		return nil
 	}
 	unit, err := r.Unit(ctx, copyUnit)

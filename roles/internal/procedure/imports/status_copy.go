@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
@@ -24,9 +25,10 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-func readStatus(ctx context.Context, o *runner.Observer) (seen importer.Status, err error) {
+func readStatus(ctx context.Context, o *runner.Observer, databases ...string) (seen importer.Status, err error) {
 	server := member.Server(o.View)
-	argv := program.ArgvNow(ctx, o, importer.StatusCommand(), server.Socket, strconv.Itoa(server.Port))
+	argv := program.ArgvNow(ctx, o, importer.StatusCommand(),
+		append([]string{server.Socket, strconv.Itoa(server.Port)}, databases...)...)
 	result, err := o.Query(ctx, modules.Command{Argv: argv, User: postgres.Superuser})
 	if err != nil {
 		return seen, fmt.Errorf("cannot read the import's subscriptions and slots: %w", err)
@@ -80,6 +82,19 @@ func (r *statusReport) adviseOnMismatch(m importer.Mismatch) advice.Advice {
 		return fix.Say(journald.Clean(m.Fix) + "; then ").Run(playbook)
 	}
 	return fix.Run(playbook, "-e", "recopy=true").Say(", which copies the table again")
+}
+
+// addUnfenced reports the writes that the switchover has found on the source after it had closed it.
+func (r *statusReport) addUnfenced() {
+	for _, database := range r.plan.Databases {
+		if tables := r.seen.Copies[database].Unfenced; len(tables) > 0 {
+			r.addFault(fault.ImportSourceWritten, database,
+				fmt.Sprintf("somebody has written to database %q on the source after the switchover", journald.Clean(database)),
+				"This cluster may lack changes to "+journald.Clean(lists.JoinFirst(tables, maxMismatches))+".",
+				advice.Say("stop that writer, and repeat its changes in this cluster; then ").
+					Run("import-switchover.yml", "-e", "finish=true", "-e", "ignore="+importer.IgnoreWrites))
+		}
+	}
 }
 
 // addStall reports whether a transaction on the source holds up the copy. Before there is a subscription, only the

@@ -38,6 +38,11 @@ func (p *participant) checkSettled(ctx context.Context) error {
 		if !p.run.given.finishes {
 			return nil
 		}
+		if p.isIn(importstate.Switched) && !p.ignores(ignoreSource) && !p.plan.IsForced {
+			if _, err := p.runCheck(ctx, p.newRequest(importer.ProveFence, forward)); err != nil {
+				return hintAtLostSource(err)
+			}
+		}
 		p.planFinish()
 		return procedure.WouldDo(ctx, p.Target, "the end of the import", modules.Verb("finish").Of("the import"))
 	case !p.isIn(importstate.Following) || !p.plan.IsCopied || p.run.given.finishes:

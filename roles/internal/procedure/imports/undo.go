@@ -2,8 +2,10 @@ package imports
 
 import (
 	"context"
+	"errors"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
 	"github.com/pgrun/pgrun/modules"
@@ -110,9 +112,56 @@ func (p *participant) cleanUp(ctx context.Context) error {
 	if !p.run.isChecked {
 		return errLeaderChanged
 	}
-	if !p.run.blockedAt.IsZero() {
-		p.Report("the clients have moved, with all rows", time.Since(p.run.blockedAt))
+	late, err := p.proveFence(ctx)
+	if err != nil {
+		return err
 	}
+	if err := p.removeReplication(ctx); err != nil {
+		return err
+	}
+	if len(late) == 0 {
+		return nil
+	}
+	next := late[0].Fix
+	if p.isIn(importstate.Switched) {
+		next += "; then end the import with `pgrun import-switchover.yml -e finish=true -e ignore=" +
+			importer.IgnoreWrites + "`"
+	}
+	return modules.Hint(errors.New(lists.Join(late, "\n", func(o importer.Obstacle) string { return o.What })),
+		"%s", next)
+}
+
+// proveFence returns the writes to the side that a handover has closed. It needs that side's slot, so it comes before
+// removeReplication.
+func (p *participant) proveFence(ctx context.Context) (late []importer.Obstacle, err error) {
+	way := forward
+	switch {
+	case p.isIn(importstate.Undoing) && p.plan.HasRollback:
+		way = reverse
+	case !p.isIn(importstate.Switched) || p.plan.IsClean || p.plan.IsForced || p.ignores(ignoreSource):
+		return nil, nil
+	}
+	outage := time.Since(p.run.blockedAt)
+	label := modules.Verb("check").Of("that nobody has written to the closed side")
+	prove := func(ctx context.Context, h modules.Host) error {
+		reply, err := p.execute(ctx, h, p.newRequest(importer.ProveFence, way))
+		if err != nil {
+			return err
+		}
+		late, reply.Obstacles = reply.Obstacles, nil
+		return p.reportOutcome(ctx, reply)
+	}
+	if err := p.Ensure(ctx, procedure.Step("nobody has written to the closed side", label, prove)); err != nil {
+		return nil, err
+	}
+	if len(late) == 0 && !p.run.blockedAt.IsZero() {
+		p.Report("the clients have moved, with all rows", outage)
+	}
+	return late, nil
+}
+
+// removeReplication removes what a handover has made needless.
+func (p *participant) removeReplication(ctx context.Context) error {
 	switch {
 	case p.isIn(importstate.Switched) && p.plan.IsForced:
 		if err := p.removeBoth(ctx); err != nil {

@@ -85,6 +85,8 @@ type Plan struct {
 	Databases []string        `json:"databases"`
 	LeftOut   []string        `json:"left_out,omitempty"`
 	Keyless   string          `json:"keyless,omitempty"`
+	// Accepted has the values of -e accept of all runs.
+	Accepted []string `json:"accepted,omitempty"`
 	// Excluded is fixed when the import begins.
 	Excluded importer.Exclusions `json:"excluded,omitzero"`
 	// IsCopied is set once the first copy has been verified.
