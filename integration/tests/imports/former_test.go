@@ -52,6 +52,7 @@ func (f formerImport) begin(t *testing.T) {
 }
 
 func (f formerImport) switchAndRollBack(t *testing.T) {
+	f.changeAccessInInventory(t)
 	f.repairSettings(t)
 	moved, _ := f.moveClients(t, "import-switchover.yml", f.source, f.leader(t), f.source)
 	moved.want(t, goodRecall)

@@ -91,7 +91,10 @@ shop.stop`) {
 	m.source.run(t, readScript(t, "remedies")+"DROP TABLESPACE elsewhere; ALTER ROLE importer BYPASSRLS")
 	fixturelab.PlaceDictionary(t, m.Databases()...)
 	m.run(t, "import.yml", m.from(), "-e", "keyless=full").Want(t, harness.ExitRefused).WantMentions(t, "odd.events")
-	plan := m.run(t, "import.yml", m.from(), keyless, "--check").Want(t, harness.ExitWouldChange).
+	accept := findAccept(t, m.run(t, "import.yml", m.from(), keyless, "--check").Want(t, harness.ExitRefused).
+		WantMentions(t, "pg_authid (readable by importer, operator, rds_superuser, source_postgres)"))
+	t.Log(accept)
+	plan := m.run(t, "import.yml", m.from(), keyless, accept, "--check").Want(t, harness.ExitWouldChange).
 		WantMentions(t, "swedish", "aws_commons", "rds_superuser", "rdsadmin", "odd.anonymous", "public.tokens")
 	t.Log(plan.Stdout + plan.Stderr)
 	m.source.wantNoLeftovers(t)
@@ -103,7 +106,7 @@ func (m migration) undoBeforeSwitchover(t *testing.T) {
 	m.run(t, "import.yml", m.choices()...).Want(t, 0)
 	m.source.wantAnswer(t, selectTokensIdentity, "i")
 	m.run(t, "import-undo.yml", consent).Want(t, 0)
-	m.run(t, "import.yml", m.from(), "-e", "databases=swedish", consent).Want(t, 0)
+	m.run(t, "import.yml", m.from(), "-e", "databases=swedish", accepted, consent).Want(t, 0)
 	m.run(t, "import-undo.yml", consent).Want(t, 0)
 	wantEqual(t, before, m.source.dump(t))
 	m.source.wantNoLeftovers(t)
@@ -203,20 +206,19 @@ DROP SUBSCRIPTION upstream; DROP DATABASE latecomer`)
 const ofWorkload = `setval\('public\.orders_id_seq'`
 
 func (m migration) switchOver(t *testing.T) {
-	plan := wantExit(t, m.run(t, "import-switchover.yml", "--check"), harness.ExitWouldChange).WantMentions(t, "debezium",
-		"until you revoke pg_read_all_data: importer, operator, rds_superuser, source_postgres")
+	plan := wantExit(t, m.run(t, "import-switchover.yml", "--check"), harness.ExitWouldChange).WantMentions(t, "debezium")
 	t.Log(plan.Stdout + plan.Stderr)
 	m.run(t, "import-switchover.yml").Want(t, harness.ExitBadInput).WantMentions(t, "consent=")
 	m.source.run(t, "REVOKE pg_read_all_data FROM rds_superuser")
 	m.source.load(t, "access_changes")
+	m.changeAccessInInventory(t)
+	m.RewriteInventory(t, "pg_read_all_data, pg_signal_backend", "pg_signal_backend")
 	m.routes().write(t, changePitfalls+refreshViews)
 	moved, _ := m.moveClients(t, "import-switchover.yml", m.source, m.leader(t), m.source)
 	moved.want(t, goodRecall,
 		`app: CREATE TABLE public.forbidden \(\): error P0001`, `app: UPDATE odd.offers .*: error 23514`,
 		`report: SELECT .* system_user.keywords .*: \(1,`, `operator: CREATE TABLE odd.created \(\): 0`,
 		`auditor: login to app: error 42501`, `analyst: login to app: .*work_mem=16384`)
-	m.changeAccessInInventory(t)
-	m.RewriteInventory(t, "pg_read_all_data, pg_signal_backend", "pg_signal_backend")
 }
 
 // refreshViews gives the sending side the rows that a switchover must compute on the other.

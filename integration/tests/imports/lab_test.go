@@ -62,6 +62,11 @@ func startMigration(t *testing.T, name, stage string, hosts ...string) migration
 	return migration{c, server{c.Host("rds"), "rdsadmin"}}
 }
 
+// enableTLS is a shell command for a data directory.
+const enableTLS = `runuser -u postgres -- openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes \
+  -subj /CN=source -keyout server.key -out server.crt && echo 'ssl = on' >>postgresql.conf
+`
+
 // startSource starts the stand-in for RDS, with more lines for postgresql.conf.
 func (m migration) startSource(t *testing.T, settings ...string) {
 	t.Helper()
@@ -72,7 +77,7 @@ func (m migration) startSource(t *testing.T, settings ...string) {
 	harness.Exec(t, m.source.Host, "sh", "-ec", `bin=/usr/lib/postgresql/15/bin
 install -d -o postgres /srv/rds && cd /srv/rds
 runuser -u postgres -- $bin/initdb --no-sync -U rdsadmin .
-printf '%s\n' 'local all rdsadmin trust' 'host all rdsadmin all reject' 'host rdsadmin all all reject' \
+`+enableTLS+`printf '%s\n' 'local all rdsadmin trust' 'host all rdsadmin all reject' 'host rdsadmin all all reject' \
   'host all all samenet md5' >pg_hba.conf
 printf '%s\n' "listen_addresses = '*'" 'wal_level = logical' 'shared_preload_libraries = rdsutils' \
   'max_replication_slots = 20' 'max_wal_senders = 20' "$0" >>postgresql.conf
@@ -112,6 +117,7 @@ const threeMembers = `all:
 func (m migration) buildSmall(t *testing.T) {
 	m.startSource(t, "max_locks_per_transaction = 256")
 	m.source.load(t, "small", "clients")
+	m.source.run(t, "REVOKE pg_read_all_data FROM rds_superuser")
 	m.writeSecret(t, "app", appPassword)
 	m.writeSecret(t, "importer", importerPassword)
 	harness.Must(t, m.Describe(t.Context(), harness.Binary(t), threeMembers))

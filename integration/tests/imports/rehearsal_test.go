@@ -24,9 +24,12 @@ func (m migration) restartSourceOnce(t *testing.T) {
 // ofExtensions matches the extension that is left out, and the sequence that only the new version dumps.
 const ofExtensions = `^- .*(pg_partman|partman\.)|^\+ .*setval\('topology\.topology_id_seq', 1, false`
 
+// accepted is what the fixture has that no import can carry.
+const accepted = "--extra-vars=accept=pg_authid,cast_integer_AS_boolean,topology.topology_id_seq"
+
 // choices are the arguments with which the fixture can be imported.
 func (m migration) choices(more ...string) []string {
-	return append([]string{m.from(), keyless, "-e", "exclude_extensions=pg_partman"}, more...)
+	return append([]string{m.from(), keyless, accepted, "-e", "exclude_extensions=pg_partman"}, more...)
 }
 
 // rehearse needs one run to name all of unrestorable.sql, and follows its advice.

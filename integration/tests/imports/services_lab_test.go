@@ -36,10 +36,9 @@ func (m migration) startService(t *testing.T, name, superuser string) *service {
 if systemctl is-active -q standin; then systemctl stop standin; fi
 rm -rf /srv/service && install -d -o postgres /srv/service/data /srv/service/pg_tmp && cd /srv/service/data
 runuser -u postgres -- $bin/initdb --no-sync -U $0 .
-runuser -u postgres -- openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=source -keyout server.key -out server.crt
-printf '%s\n' 'local all all trust' 'hostssl all +rds_iam samenet pam' 'hostssl all all samenet scram-sha-256' \
-  >pg_hba.conf
-printf '%s\n' "listen_addresses = '*'" 'wal_level = logical' 'ssl = on' 'fsync = off' >>postgresql.conf
+`+enableTLS+`printf '%s\n' 'local all all trust' 'hostssl all +rds_iam samenet pam' \
+  'hostssl all all samenet scram-sha-256' >pg_hba.conf
+printf '%s\n' "listen_addresses = '*'" 'wal_level = logical' 'fsync = off' >>postgresql.conf
 systemd-run --unit=standin --uid=postgres -p Type=notify -p KillMode=mixed -p KillSignal=SIGINT $bin/postgres -D $PWD`,
 		superuser)
 	s := &service{migration: m, name: name, database: "postgres", login: "postgres", options: "sslmode=require"}

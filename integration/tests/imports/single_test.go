@@ -25,6 +25,9 @@ func TestImportSmall(t *testing.T) {
 	m.run(t, "import.yml", m.from(), keyless, "--check").Want(t, harness.ExitWouldChange).Show(t, "import-plan")
 	m.run(t, "import.yml", m.from(), keyless, harness.NoOutage).Want(t, 0).Show(t, "import-end")
 	m.source.load(t, "access_changes")
+	m.run(t, "import-switchover.yml", consent).Want(t, harness.ExitRefused).
+		WantMentions(t, "-e accept=LOGIN_of_leaver,membership_of_report_in_accountants")
+	m.changeAccessInInventory(t)
 	m.run(t, "import-switchover.yml", consent, harness.NoOutage).WantOutageRefused(t)
 	m.run(t, "import-switchover.yml", "--check").Want(t, harness.ExitWouldChange).Show(t, "import-switchover-plan")
 	_, done := m.moveClients(t, "import-switchover.yml", m.source, m.leader(t), m.source)
@@ -59,7 +62,7 @@ func (m migration) startSource17(t *testing.T) {
 	harness.Exec(t, m.source.Host, "sh", "-ec", `bin=/usr/lib/postgresql/17/bin
 install -d -o postgres /srv/rds && cd /srv/rds
 runuser -u postgres -- $bin/initdb --no-sync -U rdsadmin .
-printf '%s\n' 'local all rdsadmin trust' 'host all all samenet scram-sha-256' >pg_hba.conf
+`+enableTLS+`printf '%s\n' 'local all rdsadmin trust' 'host all all samenet scram-sha-256' >pg_hba.conf
 printf '%s\n' "listen_addresses = '*'" 'wal_level = logical' "$0" >>postgresql.conf
 systemd-run --unit=rds --uid=postgres --property=Type=notify $bin/postgres -D $PWD`, sourceTimeZone)
 	_, err := fixturelab.RunSQL(t.Context(), m.source.Host, readScript(t, "managed17"), "-U", "rdsadmin", "-d", "postgres",
