@@ -109,13 +109,14 @@ func wantEqual(t *testing.T, want, got []string, announced ...string) {
 // What differs between the source and its copy, as patterns for wantEqual.
 const (
 	ofVendor = `^- .*\baws_commons\b|^. cluster: ALTER ROLE rdsrepladmin `
-	ofImport = `\bpgrun_import`
+	ofImport = `\bpgrun_import|: (END IF|RETURN NULL|END\$\$);$` // with the other lines of its trigger function
 	ofPgrun  = `^\+ .*\b(pgrun\w*|pgbouncer|replicator|rewind_user|pg_stat_statements)\b|` +
 		`^. cluster: ALTER ROLE postgres `
 	// From version 16 on, CREATEROLE needs these grants.
 	ofCreateRole = `^\+ cluster: GRANT \w+ TO source_postgres WITH ADMIN OPTION, INHERIT FALSE, SET FALSE;|` +
 		`^. cluster: GRANT app TO source_postgres\b`
 	ofBar = `: (REVOKE|GRANT) .* ON DATABASE |ALTER DATABASE \w+ SET (default_transaction_read_only|application_name)|` +
+		`ALTER DATABASE \w+ SET (lock_timeout|transaction_timeout|xmloption|array_nulls) TO '(0|content|on)'|` +
 		`set_config\('search_path', '', false\)` // the dump reconnects to a database that has settings
 )
 
