@@ -51,7 +51,7 @@ func initIn(t *testing.T, env []string, args ...string) (dir, output string, cod
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "pgrun", append([]string{"init"}, args...)...)
 	cmd.Dir = t.TempDir()
-	cmd.Env = append([]string{"HOME=" + cmd.Dir, "PATH=" + os.Getenv("PATH")}, env...)
+	cmd.Env = append([]string{"HOME=" + cmd.Dir, "PATH=" + os.Getenv("PATH"), "PGSSLMODE=prefer"}, env...)
 	out, _ := cmd.CombinedOutput()
 	if strings.Contains(string(out), "s3cr") {
 		t.Errorf("the password is shown: %s", out)

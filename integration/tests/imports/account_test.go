@@ -50,12 +50,13 @@ func (m migration) nameUncarried(t *testing.T, major string) {
 	rehearsal := []string{m.from(), "-e", "keyless=full", "-e", "rehearse=true", lostPassword}
 	refused := m.run(t, "import.yml", rehearsal...).Want(t, harness.ExitRefused).WantMentions(t, "public.jobs",
 		"public.no_jobs_yet", "pgbouncer.users", "public.outbox.tx", "public.outbox.old", "public.bookings", "public.hashed",
-		"hash of an enum", "public.hosts", "blueprint", "schema pgbouncer", "public.parents")
+		"hash of an enum", "public.hosts", "blueprint", "schema replicator", "public.parents",
+		"public.events.zoned", "public.watched.relid", "public.poll")
 	t.Log(refused.Stdout + refused.Stderr)
 	if major == "15" {
-		refused.WantMentions(t, "public.who", "public.checkpoints", "public.buffers")
+		refused.WantMentions(t, "public.who", "public.checkpoints", "public.buffers", "public.to_bin")
 	}
-	if output := refused.Output(); strings.Contains(output, "public.harmless") || strings.Contains(output, "doubled") {
+	if output := refused.Output(); strings.Contains(output, ".harmless") || strings.Contains(output, "doubled") {
 		t.Error("the refusal names what is harmless")
 	}
 	m.source.run(t, `DROP SCHEMA pgbouncer CASCADE; DROP TABLE hashed;
@@ -88,7 +89,8 @@ func (m migration) insertUntilEnded(t *testing.T, role string, first int) func()
 	}
 }
 
-const selectAccount = noTimeout + `TABLE periods; SELECT * FROM pay; TABLE parents; TABLE doubled; TABLE jobs; TABLE rates;
+const selectAccount = noTimeout +
+	`TABLE periods; SELECT * FROM pay; TABLE parents; TABLE doubled; TABLE jobs; TABLE rates;
 TABLE current; SELECT count(*) FROM large; SELECT count(*) FROM acknowledged;
 SELECT has_language_privilege('app', 'sql', 'USAGE'), has_type_privilege('app', 'money', 'USAGE'),
   has_database_privilege('app', 'postgres', 'CONNECT'), has_database_privilege('app', 'template1', 'CONNECT'),
@@ -178,7 +180,7 @@ func (m migration) findLateWrites(t *testing.T) {
 	t.Log(m.run(t, "status").WantMentions(t, "import-source-written", "public.orders").Stdout)
 	m.leader(t).run(t, "INSERT INTO visits VALUES (1, 1)") // which reverse replication writes on the source
 	m.source.awaitAnswer(t, "SELECT count(*) FROM visits", "101")
-	m.source.run(t, "CREATE TABLE fresh AS SELECT 1 AS n; ALTER TABLE fresh OWNER TO app")
+	m.source.run(t, "CREATE TABLE fresh AS SELECT 1 AS n; SELECT lo_create(0)")
 	refused := m.run(t, "import-switchover.yml", consent, finish).Want(t, harness.ExitRefused).
 		WantMentions(t, "public.orders", "public.fresh", "ignore=writes")
 	if strings.Contains(refused.Output(), "visits") {

@@ -58,7 +58,7 @@ ALTER ROLE importer SET statement_timeout = 50; ALTER ROLE importer SET search_p
 		"sed -i s/scram-sha-256/password/ /srv/service/data/pg_hba.conf; systemctl restart standin")
 	s.options = "channel_binding=require"
 	r, _ = s.runInit(t)
-	r.Want(t, harness.ExitUnreachable).WantMentions(t, "scram-sha-256 for channel_binding=require")
+	r.Want(t, harness.ExitUnreachable).WantMentions(t, "log in by scram-sha-256")
 }
 
 func wantInventory(t *testing.T, inventory string, isWanted bool, parts ...string) {

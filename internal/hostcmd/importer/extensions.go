@@ -77,7 +77,7 @@ func (l *link) matchExtensionTables(ctx context.Context) error {
 			unreadable[t.Name] = t.Extension
 		case !exists:
 			var hasRows bool
-			if hasRows, err = l.from.queryBool(ctx, "SELECT true FROM ONLY "+quoteRelation(t.Name)+" LIMIT 1"); hasRows {
+			if hasRows, err = l.from.queryBool(ctx, "SELECT "+t.formatHasRows()); hasRows {
 				missing[t.Name] = t.Extension + " " + t.Version
 			}
 		default:

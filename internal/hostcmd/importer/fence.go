@@ -86,12 +86,7 @@ func (l *link) findUnfenced(ctx context.Context, fence facts) (facts, error) {
 	if err != nil {
 		return nil, err
 	}
-	var more facts
-	if location != "" {
-		more, err = l.readLateWAL(ctx, location)
-	} else {
-		more, err = l.from.findUnwatchedRows(ctx, owned)
-	}
+	more, err := l.findUndigested(ctx, location, fence, tables)
 	if err != nil {
 		return nil, err
 	}
@@ -108,6 +103,45 @@ func (l *link) findUnfenced(ctx context.Context, fence facts) (facts, error) {
 		written[normalizeNames(name)] = how
 	}
 	return written, err
+}
+
+// findUndigested looks at the tables that have no digest: by the WAL or their triggers, or else for any row.
+func (l *link) findUndigested(ctx context.Context, location string, fence facts, tables []table) (facts, error) {
+	tables = filter(tables, func(t table) bool { return t.Extension == "" && !t.IsOfService && fence[t.Name] == "" })
+	covered, err := l.from.queryList(ctx, "SELECT tgrelid::pg_catalog.regclass FROM "+writeTriggers+
+		" AND tgenabled OPERATOR(pg_catalog.=) 'A'")
+	if err != nil {
+		return nil, err
+	}
+	written := facts{}
+	if location != "" {
+		if written, err = l.readLateWAL(ctx, location); err != nil {
+			return nil, err
+		}
+		if covered, err = l.listPublished(ctx); err != nil {
+			return nil, err
+		}
+	}
+	uncovered := withoutDetails(subtract(listNames(tables), convertAll(covered, normalizeNames)))
+	var queries []string
+	for _, t := range tables {
+		if _, is := uncovered[t.Name]; is {
+			queries = append(queries, "SELECT "+literal(t.Name)+" WHERE "+t.formatHasRows())
+		}
+	}
+	filled, err := l.from.queryBatches(ctx, queries)
+	for _, name := range filled {
+		written[name] = "it has rows, and is new or lacks pgrun's trigger"
+	}
+	return written, err
+}
+
+// formatHasRows goes by the size of a table that the session cannot read.
+func (t table) formatHasRows() string {
+	if !t.IsReadable || t.HasPolicy {
+		return "pg_catalog.pg_relation_size(" + literal(t.OID) + ") OPERATOR(pg_catalog.>) 0"
+	}
+	return "EXISTS (SELECT FROM ONLY " + quoteRelation(t.Name) + ")"
 }
 
 func (l *link) readLateWAL(ctx context.Context, location string) (facts, error) {
@@ -131,7 +165,7 @@ func (l *link) compareDigests(ctx context.Context, fence facts, tables []table) 
 			continue
 		}
 		now, err := l.from.queryValue(ctx, query)
-		if rejection := findRejection(err); err != nil && (rejection == nil || !isUndefined(rejection)) {
+		if err != nil && findRejection(err) == nil { // a table that rejects the query has changed
 			return nil, fmt.Errorf("%s: %w", t.Name, err)
 		}
 		if l.progress.beat(); now != digest && (now != "" || !t.IsUnlogged) { // a crash empties an unlogged table
@@ -142,26 +176,12 @@ func (l *link) compareDigests(ctx context.Context, fence facts, tables []table) 
 		return written, nil
 	}
 	objects, err := l.listLargeObjects(ctx, l.from)
+	if hasState(err, stateNoPrivilege) { // all could be read at the fence
+		written[largeObjectsEntry] = "one is new, or has another owner"
+		return written, nil
+	}
 	if objects.digest() != fence[largeObjectsEntry] {
 		written[largeObjectsEntry] = "their checksum has changed"
 	}
 	return written, err
-}
-
-// findUnwatchedRows returns the tables that were created after the fence, or have lost their trigger, and have rows.
-func (s *session) findUnwatchedRows(ctx context.Context, tables []string) (facts, error) {
-	unwatched, err := s.listUnwatched(ctx, tables)
-	if err != nil {
-		return nil, err
-	}
-	var queries []string
-	for _, name := range intersect(convertAll(unwatched, normalizeNames), tables) {
-		queries = append(queries, "(SELECT "+literal(name)+" FROM ONLY "+quoteRelation(name)+" LIMIT 1)")
-	}
-	names, err := s.queryBatches(ctx, queries)
-	found := facts{}
-	for _, name := range names {
-		found[name] = "it has rows, and is new or lacks pgrun's trigger"
-	}
-	return found, err
 }

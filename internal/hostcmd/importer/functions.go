@@ -14,12 +14,14 @@ import (
 // function is a function or procedure of the user's.
 type function struct {
 	Name, Body string
+	Call       string // the name without a schema, and the number of arguments
 	// Validation checks the body as CREATE FUNCTION does, with the search path that it probably runs with.
 	Validation string
 }
 
 const selectFunctions = `SELECT pg_catalog.format('%s.%I', pronamespace::pg_catalog.regnamespace, proname) AS name,
   prosrc AS body,
+  pg_catalog.concat(proname, '/', pronargs) AS call,
   CASE WHEN lanname OPERATOR(pg_catalog.=) ANY ('{sql,plpgsql}') THEN pg_catalog.format(
     'SELECT pg_catalog.set_config(%L, %L, true); SELECT pg_catalog.%s(pg_catalog.to_regprocedure(%L))',
     'search_path',
@@ -29,7 +31,8 @@ const selectFunctions = `SELECT pg_catalog.format('%s.%I', pronamespace::pg_cata
       WHERE pg_catalog.starts_with(c, 'search_path=') LIMIT 1), 'public'),
     lanvalidator::pg_catalog.regproc, p.oid::pg_catalog.regprocedure) END AS validation
 FROM pg_catalog.pg_proc p JOIN pg_catalog.pg_language l ON l.oid OPERATOR(pg_catalog.=) prolang
-WHERE prolang OPERATOR(pg_catalog.>) 13 AND prosrc OPERATOR(pg_catalog.<>) '' AND pronamespace ` + isImported + `
+WHERE (prolang OPERATOR(pg_catalog.>) 13 OR prokind OPERATOR(pg_catalog.=) 'a')
+  AND pronamespace ` + isImported + `
   AND NOT EXISTS (SELECT FROM pg_catalog.pg_depend WHERE classid OPERATOR(pg_catalog.=) p.tableoid
     AND objid OPERATOR(pg_catalog.=) p.oid AND deptype OPERATOR(pg_catalog.=) 'e')`
 
@@ -54,10 +57,14 @@ const selectReservedWords = `SELECT word FROM pg_catalog.pg_get_keywords()
   OR catcode OPERATOR(pg_catalog.=) 'C' AND word OPERATOR(pg_catalog.=) ANY (SELECT proname
     FROM pg_catalog.pg_proc WHERE oid OPERATOR(pg_catalog.>=) 16384)`
 
+const selectBuiltInCalls = `SELECT pg_catalog.concat(proname, '/', pronargs) FROM pg_catalog.pg_proc
+  WHERE oid OPERATOR(pg_catalog.<) 16384 AND pronamespace OPERATOR(pg_catalog.=) 11`
+
 // vocabulary is how the new cluster reads words otherwise than the source.
 type vocabulary struct {
 	gone     []string // each is one word, or those of a relation and its column
 	reserved []string
+	calls    []string // of the new built-in functions, which come first in every search path
 	renamed  []string // roles
 }
 
@@ -65,7 +72,8 @@ var (
 	anyWord = regexp.MustCompile(`[\pL_][\pL\pN_$]*`)
 	// notKeyword matches a name that is quoted or qualified, and a comment.
 	notKeyword     = regexp.MustCompile(`"[^"\n]*"|\.\w+|--.*`)
-	readsPositions = regexp.MustCompile(`(?i)\b` + strings.TrimPrefix(usesPositions, `\m`))
+	readsPositions = regexp.MustCompile(`(?i)\b` + strings.TrimPrefix(usesPositions, `\m`) +
+		`|\bxmin *::|\bage *\([\w.]*xmin`)
 )
 
 // explain says why a body means something else in the new cluster, or returns "".
@@ -106,6 +114,10 @@ func (l *link) readVocabulary(ctx context.Context) (v vocabulary, err error) {
 		return v, err
 	}
 	v.reserved = subtract(here, there)
+	if there, here, err = read(selectBuiltInCalls); err != nil {
+		return v, err
+	}
+	v.calls = subtract(here, there)
 	names, err := l.readRoleMap(ctx)
 	v.renamed = facts(names.invert()).listValues()
 	return v, err
@@ -130,12 +142,16 @@ func (l *link) checkFunctions(ctx context.Context) error {
 		if why = cmp.Or(why, words.explain(f.Body)); why != "" {
 			changed[f.Name] = why
 		}
+		if slices.Contains(words.calls, f.Call) {
+			changed[f.Name] = "a new built-in function may be called in its place"
+		}
 		if readsPositions.MatchString(f.Body) {
 			counting[f.Name] = ""
 		}
 	}
 	l.requireAccepted("functions of "+l.database+" fail in the new cluster, or may give other results", changed,
-		"change them on the source so that they work on both sides; a new keyword needs double quotes")
+		"change them on the source so that they work on both sides; a new keyword needs double quotes, and a "+
+			"function with a built-in's name needs another, or its schema in each call")
 	l.requireAccepted("functions of "+l.database+" read transaction IDs or WAL locations, which start again in the new "+
 		"cluster", counting, adviceOnPositions)
 	return l.checkRenamedRoles(ctx, words.renamed)
@@ -165,7 +181,8 @@ func (l *link) validate(ctx context.Context, f function) (string, error) {
 func (l *link) checkRenamedRoles(ctx context.Context, renamed []string) error {
 	found, err := l.source.queryFacts(ctx, `SELECT pg_catalog.concat('schema ', nspname) AS name,
   'it is not "$user" in the search_path of the renamed role' AS value
-FROM pg_catalog.pg_namespace WHERE nspname OPERATOR(pg_catalog.=) ANY (`+literals(renamed)+") AND "+isUserSchema+`
+FROM pg_catalog.pg_namespace WHERE nspname OPERATOR(pg_catalog.<>) 'pgbouncer'
+  AND nspname OPERATOR(pg_catalog.=) ANY (`+literals(renamed)+") AND "+isUserSchema+`
 UNION ALL SELECT pg_catalog.format('policy %I.%I.%I', schemaname, tablename, policyname),
   pg_catalog.concat('it names the role ', who)
 FROM pg_catalog.pg_policies, pg_catalog.unnest(`+literals(renamed)+`) who

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"strings"
+
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // restrictions are the objects of the source that work otherwise on another server, or under replication. Each has a
@@ -15,6 +17,7 @@ type restrictions struct {
 	// Zoned are the indexes on a user's function, if a role has its own time zone.
 	Zoned     facts
 	Positions facts // columns with transaction IDs or WAL locations
+	OIDs      facts // columns of that type, with the query for some of their values
 	Files     facts // foreign tables
 }
 
@@ -22,7 +25,7 @@ type restrictions struct {
 const usesPositions = `\m(txid_current|pg_current_(xact_id|snapshot|wal_(insert_|flush_)?lsn))`
 
 // selectRestrictions follows each column's type into domains, arrays, ranges and composite types. A constraint is safe
-// if it calls only immutable functions, and built-in ones that depend on no more than the settings for dates and text.
+// if it calls only immutable functions, and built-in ones that read neither the time, a setting nor the time zone.
 const selectRestrictions = `WITH RECURSIVE relations AS (SELECT c.oid FROM ` + userRelations + `
   AND e.oid IS NULL AND relkind OPERATOR(pg_catalog.=) ANY ('{r,p}')),
 types(rel, num, type) AS (SELECT attrelid, attnum, atttypid FROM pg_catalog.pg_attribute JOIN relations r
@@ -53,7 +56,9 @@ found(kind, name, detail) AS (
         JOIN pg_catalog.pg_proc p ON p.oid OPERATOR(pg_catalog.=) m[1]::pg_catalog.oid
       WHERE provolatile OPERATOR(pg_catalog.=) 'v'
           OR provolatile OPERATOR(pg_catalog.=) 's' AND (p.oid OPERATOR(pg_catalog.>=) 16384
-      OR pronargs OPERATOR(pg_catalog.=) 0 OR proname OPERATOR(pg_catalog.=) 'current_setting') LIMIT 1) r (reason)
+      OR pronargs OPERATOR(pg_catalog.=) 0 OR proname OPERATOR(pg_catalog.=) 'current_setting'
+      OR 'timestamptz'::pg_catalog.regtype OPERATOR(pg_catalog.=) ANY (pg_catalog.array_append(proargtypes::pg_catalog.oid[],
+        prorettype)) AND proname OPERATOR(pg_catalog.!~) '_(pl|mi)_') LIMIT 1) r (reason)
     WHERE contype OPERATOR(pg_catalog.=) 'c' AND coninhcount OPERATOR(pg_catalog.=) 0
       AND (conrelid OPERATOR(pg_catalog.=) ANY (SELECT oid FROM relations)
       OR contypid OPERATOR(pg_catalog.=) ANY (SELECT type FROM types))
@@ -74,9 +79,18 @@ found(kind, name, detail) AS (
       AND typname OPERATOR(pg_catalog.=) ANY ('{xid,xid8,pg_snapshot,txid_snapshot,pg_lsn}')
       UNION SELECT adrelid, adnum FROM pg_catalog.pg_attrdef JOIN relations r ON r.oid OPERATOR(pg_catalog.=) adrelid
         WHERE pg_catalog.pg_get_expr(adbin, adrelid) OPERATOR(pg_catalog.~) '` + usesPositions + `') c
-    JOIN pg_attribute ON attrelid = rel AND attnum = num AND attinhcount = 0
-  UNION SELECT 'files', ftrelid::regclass::text, option_name FROM pg_foreign_table JOIN pg_class c ON c.oid = ftrelid,
-    pg_options_to_table(ftoptions) WHERE option_name = ANY ('{filename,program}') AND relnamespace ` + isImported + `)
+    JOIN pg_catalog.pg_attribute ON attrelid OPERATOR(pg_catalog.=) rel AND attnum OPERATOR(pg_catalog.=) num AND attinhcount OPERATOR(pg_catalog.=) 0
+  UNION SELECT 'oids', pg_catalog.format('%s.%I', attrelid::pg_catalog.regclass, attname), pg_catalog.format(
+      'SELECT %I AS id FROM ONLY %s LIMIT 1000', attname, attrelid::pg_catalog.regclass)
+    FROM pg_catalog.pg_attribute JOIN pg_catalog.pg_class c ON c.oid OPERATOR(pg_catalog.=) attrelid
+      AND relkind OPERATOR(pg_catalog.=) 'r' WHERE atttypid OPERATOR(pg_catalog.=) 'oid'::pg_catalog.regtype
+      AND attnum OPERATOR(pg_catalog.>) 0 AND attrelid OPERATOR(pg_catalog.=) ANY (SELECT oid FROM relations)
+      AND pg_catalog.has_table_privilege(attrelid, 'SELECT')
+      AND pg_catalog.has_schema_privilege(relnamespace, 'USAGE') AND NOT pg_catalog.row_security_active(attrelid)
+  UNION SELECT 'files', ftrelid::pg_catalog.regclass::pg_catalog.text, option_name
+    FROM pg_catalog.pg_foreign_table JOIN pg_catalog.pg_class c ON c.oid OPERATOR(pg_catalog.=) ftrelid,
+    pg_catalog.pg_options_to_table(ftoptions) WHERE option_name OPERATOR(pg_catalog.=) ANY ('{filename,program}')
+      AND relnamespace ` + isImported + `)
 SELECT pg_catalog.json_object_agg(kind, names) AS kinds
 FROM (SELECT kind, pg_catalog.json_object_agg(name, detail) AS names FROM found GROUP BY kind) grouped`
 
@@ -90,12 +104,16 @@ func (l *link) checkRestrictions(ctx context.Context) error {
 	l.refuseNamed("", "tables"+of+" are partitioned by the hash of an enum or an object identifier, which is another one "+
 		"on each server, so their rows would belong to other partitions", found.Hashed.listNames(),
 		"on the source, partition them by list, or by another column; or leave out their schemas with -e exclude_schemas")
-	l.requireAccepted("replication checks these constraints"+of+" again, later and as another role, and stops if a row "+
-		"fails", found.Checks, "if a row can fail like that, drop the constraint on the source until the import ends")
+	l.requireAccepted("replication checks these constraints"+of+" again, later, as another role and in the database's "+
+		"time zone, and stops if a row fails", found.Checks,
+		"if a row can fail like that, drop the constraint on the source until the import ends")
 	l.requireAccepted("a role has its own time zone, but replication fills these indexes"+of+" in the database's",
 		found.Zoned, "if the function depends on the time zone, run ALTER FUNCTION ... SET timezone on the source")
 	l.requireAccepted("columns"+of+" store transaction IDs or WAL locations, which start again in the new cluster, so "+
 		"that the stored ones lie in its future", found.Positions, adviceOnPositions)
+	if err := l.checkStoredOIDs(ctx, found.OIDs); err != nil {
+		return err
+	}
 	l.requireAccepted("foreign tables"+of+" need a file or a program on the source's host", found.Files,
 		"put those at the same path on every member of the new cluster")
 	exposed, err := l.listTruncateHazards(ctx)
@@ -104,15 +122,37 @@ func (l *link) checkRestrictions(ctx context.Context) error {
 	return err
 }
 
+// selectHasOwnOIDs tells the OIDs of tables, types, functions and roles from those of large objects, which are kept.
+const selectHasOwnOIDs = `SELECT EXISTS (SELECT id FROM ($values) v
+  WHERE id OPERATOR(pg_catalog.>=) 16384 INTERSECT (SELECT oid FROM pg_catalog.pg_class
+  UNION ALL SELECT oid FROM pg_catalog.pg_type UNION ALL SELECT oid FROM pg_catalog.pg_proc UNION ALL SELECT oid
+    FROM pg_catalog.pg_roles))`
+
+func (l *link) checkStoredOIDs(ctx context.Context, columns facts) error {
+	stale := facts{}
+	for name, values := range columns {
+		switch has, err := l.source.queryBool(ctx, strings.Replace(selectHasOwnOIDs, "$values", values, 1)); {
+		case err != nil:
+			return err
+		case has:
+			stale[name] = ""
+		}
+	}
+	l.requireAccepted("columns of "+l.database+" store the OIDs of objects, which get others in the new cluster", stale,
+		"on the source, give them a type that is copied by name, such as regclass, regtype or regrole")
+	return nil
+}
+
 const adviceOnPositions = "if the application compares such values, as the reader of an outbox does, have it handle " +
 	"all rows before the switchover, and reset the stored values and its position afterwards"
 
 // listTruncateHazards returns the replicated tables that a subscription cannot truncate: it does not cascade, and gets
 // no TRUNCATE for a partitioned or unreplicated table with a foreign key to them.
 func (l *link) listTruncateHazards(ctx context.Context) ([]string, error) {
+	oids := lists.Map(l.replicated, func(t table) string { return t.OID })
 	names, err := l.from.queryList(ctx, `WITH RECURSIVE
-sent AS (SELECT pg_catalog.to_regclass(name)::pg_catalog.oid AS id
-  FROM pg_catalog.unnest(`+literals(listNames(l.replicated))+`) name),
+sent AS (SELECT name::pg_catalog.oid AS id
+  FROM pg_catalog.unnest(`+literals(oids)+`) name),
 referred(id) AS (SELECT confrelid FROM pg_catalog.pg_constraint WHERE contype OPERATOR(pg_catalog.=) 'f'
   AND NOT EXISTS (SELECT FROM sent WHERE id OPERATOR(pg_catalog.=) conrelid)
   UNION SELECT confrelid FROM referred JOIN pg_catalog.pg_constraint ON conrelid OPERATOR(pg_catalog.=) id

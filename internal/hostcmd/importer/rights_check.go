@@ -3,7 +3,6 @@ package importer
 import (
 	"context"
 	"maps"
-	"slices"
 )
 
 // checkRoles names the roles that could not log in, or are not in the new cluster what they are on the source.
@@ -148,18 +147,4 @@ func (x *rightsTransfer) checkReverseRights(ctx context.Context) error {
 	x.isDryRun = true
 	_, err := x.applyPlan(ctx, plan, nil)
 	return err
-}
-
-// listUnrecorded lists the differences after a switchover by pgrun 0.6.0, but for the roles that it left out.
-func (c *rightsComparison) listUnrecorded() (list []string) {
-	roles := c.source.listRoles()
-	absent := slices.AppendSeq(c.listVendorRoles(listRoleNames(roles)), maps.Keys(c.mapRoles(roles).invert()))
-	sent, _ := c.translateSource()
-	for _, change := range diffRights(sent, c.local.without(c.isUnmanaged)) {
-		if change.Kind != kindPassword && !c.isReserved(change.Role) && !slices.Contains(absent, change.Role) &&
-			!slices.Contains(absent, change.Group) {
-			list = append(list, change.right.String())
-		}
-	}
-	return list
 }

@@ -62,19 +62,6 @@ func (h *rightsHistory) addSeen(sent rights) {
 	h.Seen = seen
 }
 
-// assumeHistory stands in for the history of a copy by pgrun 0.6.0. A membership between two of the source's roles is
-// more likely revoked there than added by the inventory, and site.yml can grant it again.
-func (c *rightsComparison) assumeHistory() {
-	if !c.IsCopied || c.history.Seen != nil {
-		return
-	}
-	declared := c.Inventory.listRights()
-	c.history.Seen = c.local.without(func(r right) bool {
-		isShared := c.source.has(roleRight(r.Role)) && c.source.has(roleRight(r.Group))
-		return r.Kind != kindMembership || declared.has(r) && !isShared
-	})
-}
-
 // loadHistory finds no store before the first database has been created.
 func (x *rightsTransfer) loadHistory(ctx context.Context, admin *session) error {
 	if len(x.links) == 0 {

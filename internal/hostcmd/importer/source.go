@@ -107,7 +107,8 @@ func formatKeyword(name, value string) string {
 
 // ExplainIAM returns an addition to the advice for a failed login, if RDS may have expected an IAM token.
 func ExplainIAM(err error) string {
-	if !strings.Contains(err.Error(), "PAM authentication failed") {
+	if text := err.Error(); !strings.Contains(text, "PAM authentication failed") &&
+		!strings.Contains(text, "did not authenticate using channel binding") {
 		return ""
 	}
 	return ". RDS accepts no password from a member of rds_iam, even an indirect one: revoke that membership, and see " +

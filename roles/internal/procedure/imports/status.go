@@ -201,6 +201,7 @@ func (r *statusReport) addWorker(ctx context.Context, database, name string) {
 	if what, logged := describeFailing(ctx, r.Observer, r.seen, database); what != "" {
 		r.addFault(fault.ImportSubscriptionFailing, database, name+" "+what, "On "+r.Host.Name+", "+logged,
 			advice.Say("if the source's schema has changed, make the same change on "+r.Host.Name+"; ").
+				Say("if a constraint rejects a row that the source has accepted, drop it on both sides; ").
 				Say("to see what differs, ").Run("import.yml"))
 	}
 }

@@ -2,6 +2,7 @@ package importer
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -114,4 +115,31 @@ func (l *link) repairOwners(ctx context.Context) error {
 		return errObstructed
 	}
 	return l.recordBaseline(ctx, source, isAnyEntry)
+}
+
+// assumeHistory stands in for the history of a copy by pgrun 0.6.0. A membership between two of the source's roles is
+// more likely revoked there than added by the inventory, and site.yml can grant it again.
+func (c *rightsComparison) assumeHistory() {
+	if !c.IsCopied || c.history.Seen != nil {
+		return
+	}
+	declared := c.Inventory.listRights()
+	c.history.Seen = c.local.without(func(r right) bool {
+		isShared := c.source.has(roleRight(r.Role)) && c.source.has(roleRight(r.Group))
+		return r.Kind != kindMembership || declared.has(r) && !isShared
+	})
+}
+
+// listUnrecorded lists the differences after a switchover by pgrun 0.6.0, but for the roles that it left out.
+func (c *rightsComparison) listUnrecorded() (list []string) {
+	roles := c.source.listRoles()
+	absent := slices.AppendSeq(c.listVendorRoles(listRoleNames(roles)), maps.Keys(c.mapRoles(roles).invert()))
+	sent, _ := c.translateSource()
+	for _, change := range diffRights(sent, c.local.without(c.isUnmanaged)) {
+		if change.Kind != kindPassword && !c.isReserved(change.Role) && !slices.Contains(absent, change.Role) &&
+			!slices.Contains(absent, change.Group) {
+			list = append(list, change.right.String())
+		}
+	}
+	return list
 }
