@@ -55,7 +55,8 @@ properties(class, id, written, namespace, part, statement) AS (
     FROM pg_catalog.pg_ts_config c, pg_catalog.ts_token_type(cfgparser)
   UNION ALL SELECT 'pg_class'::pg_catalog.regclass, tgrelid, NULL, 11,
     pg_catalog.format(' (trigger %s to %s)', tgfoid::pg_catalog.regproc, tgconstrrelid::pg_catalog.regclass),
-    CASE WHEN pg_catalog.min(tgenabled::pg_catalog.text) OPERATOR(pg_catalog.=) pg_catalog.max(tgenabled::pg_catalog.text)
+    CASE WHEN pg_catalog.min(tgenabled::pg_catalog.text) OPERATOR(pg_catalog.=)
+      pg_catalog.max(tgenabled::pg_catalog.text)
     THEN pg_catalog.format('DO %L', pg_catalog.format(
       'DECLARE t name; BEGIN FOR t IN SELECT tgname FROM pg_trigger WHERE tgisinternal AND tgrelid = %1$L::regclass '
       'AND tgfoid = %2$L::regproc AND tgconstrrelid = %3$L::regclass LOOP '

@@ -57,8 +57,9 @@ found(kind, name, detail) AS (
       WHERE provolatile OPERATOR(pg_catalog.=) 'v'
           OR provolatile OPERATOR(pg_catalog.=) 's' AND (p.oid OPERATOR(pg_catalog.>=) 16384
       OR pronargs OPERATOR(pg_catalog.=) 0 OR proname OPERATOR(pg_catalog.=) 'current_setting'
-      OR 'timestamptz'::pg_catalog.regtype OPERATOR(pg_catalog.=) ANY (pg_catalog.array_append(proargtypes::pg_catalog.oid[],
-        prorettype)) AND proname OPERATOR(pg_catalog.!~) '_(pl|mi)_') LIMIT 1) r (reason)
+      OR 'timestamptz'::pg_catalog.regtype OPERATOR(pg_catalog.=) ANY
+        (pg_catalog.array_append(proargtypes::pg_catalog.oid[], prorettype))
+        AND proname OPERATOR(pg_catalog.!~) '_(pl|mi)_') LIMIT 1) r (reason)
     WHERE contype OPERATOR(pg_catalog.=) 'c' AND coninhcount OPERATOR(pg_catalog.=) 0
       AND (conrelid OPERATOR(pg_catalog.=) ANY (SELECT oid FROM relations)
       OR contypid OPERATOR(pg_catalog.=) ANY (SELECT type FROM types))
@@ -79,7 +80,8 @@ found(kind, name, detail) AS (
       AND typname OPERATOR(pg_catalog.=) ANY ('{xid,xid8,pg_snapshot,txid_snapshot,pg_lsn}')
       UNION SELECT adrelid, adnum FROM pg_catalog.pg_attrdef JOIN relations r ON r.oid OPERATOR(pg_catalog.=) adrelid
         WHERE pg_catalog.pg_get_expr(adbin, adrelid) OPERATOR(pg_catalog.~) '` + usesPositions + `') c
-    JOIN pg_catalog.pg_attribute ON attrelid OPERATOR(pg_catalog.=) rel AND attnum OPERATOR(pg_catalog.=) num AND attinhcount OPERATOR(pg_catalog.=) 0
+    JOIN pg_catalog.pg_attribute ON attrelid OPERATOR(pg_catalog.=) rel AND attnum OPERATOR(pg_catalog.=) num
+      AND attinhcount OPERATOR(pg_catalog.=) 0
   UNION SELECT 'oids', pg_catalog.format('%s.%I', attrelid::pg_catalog.regclass, attname), pg_catalog.format(
       'SELECT %I AS id FROM ONLY %s LIMIT 1000', attname, attrelid::pg_catalog.regclass)
     FROM pg_catalog.pg_attribute JOIN pg_catalog.pg_class c ON c.oid OPERATOR(pg_catalog.=) attrelid
