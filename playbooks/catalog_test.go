@@ -83,7 +83,8 @@ func withClone(catalog Catalog) Catalog {
 
 func withImport(catalog Catalog) Catalog {
 	actions := map[string]string{"patroni": "check members begin route copy switchable switch undoable undo clean"}
-	takes := strings.Fields("from databases exclude_schemas exclude_extensions rehearse keyless recopy ignore finish")
+	takes := strings.Fields("from databases exclude_schemas exclude_extensions rehearse keyless recopy ignore finish " +
+		"accept")
 	for i, role := range catalog {
 		for name := range strings.FieldsSeq(actions[role.Name]) {
 			catalog[i].Actions = append(catalog[i].Actions, CatalogAction{Name: "import-" + name, Takes: takes})

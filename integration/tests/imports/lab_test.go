@@ -54,12 +54,14 @@ func runSteps(t *testing.T, steps ...step) {
 type migration struct {
 	*harness.Cluster
 	source server
+	// accepted are further arguments of moveClients.
+	accepted []string
 }
 
 func startMigration(t *testing.T, name, stage string, hosts ...string) migration {
 	t.Helper()
 	c := startOrResumeLab(t, lab.Config{Name: name, Extras: lab.Extras{Stage: stage}, Hosts: append(hosts, "rds", "app")})
-	return migration{c, server{c.Host("rds"), "rdsadmin"}}
+	return migration{Cluster: c, source: server{c.Host("rds"), "rdsadmin"}}
 }
 
 // enableTLS is a shell command for a data directory.

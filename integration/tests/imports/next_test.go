@@ -16,7 +16,7 @@ func TestImportOf19(t *testing.T) {
 	c := harness.StartLab(t, lab.Config{
 		Name: "import-19", Release: "forky", Extras: lab.Extras{Stage: "next"}, Hosts: []string{"db1", "old", "app"},
 	})
-	m := migration{c, server{c.Host("old"), "postgres"}}
+	m := migration{Cluster: c, source: server{c.Host("old"), "postgres"}}
 	harness.Exec(t, m.source.Host, "sh", "-ec", `pg_createcluster 19 main -o listen_addresses='*' -o wal_level=logical
 echo host all all samenet scram-sha-256 >>/etc/postgresql/19/main/pg_hba.conf
 pg_ctlcluster 19 main start`)

@@ -23,7 +23,7 @@ func TestImportFromServices(t *testing.T) {
 	t.Parallel()
 	c := startOrResumeLab(t, lab.Config{Name: "import-services", Extras: lab.Extras{Stage: "fixture"},
 		Hosts: []string{"db1", "source"}})
-	migration{c, server{Host: c.Host("source")}}.importServices(t)
+	migration{Cluster: c, source: server{Host: c.Host("source")}}.importServices(t)
 }
 
 func (m migration) importServices(t *testing.T) {

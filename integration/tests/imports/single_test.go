@@ -46,7 +46,7 @@ func (m migration) moveClients(
 	m.routes().write(t, changeUnreplicated+"UPDATE public.tokens SET uses = uses + 1")
 	before := from.readAnswers(t).wantRights(t)
 	w := startWorkload(t, m.routes())
-	done := m.run(t, playbook, consent).Want(t, 0)
+	done := m.run(t, playbook, append(m.accepted, consent)...).Want(t, 0)
 	t.Log(done.Stdout + done.Stderr)
 	w.finish(t, playbook, maxOutage, sides[from], sides[to])
 	w.wantRows(t, to, followers...)

@@ -19,7 +19,7 @@ type orderedTable struct{ OID, Before, After string }
 
 // selectOrderedTables gives each column what PostgreSQL demands to be equal in all parents. Before version 16, a
 // child's own generated column must not be generated in a parent.
-const selectOrderedTables = `WITH columns AS (SELECT * FROM pg_catalog.pg_attribute
+const selectOrderedTables = `WITH columns AS (SELECT a.* FROM pg_catalog.pg_attribute a
   WHERE attnum OPERATOR(pg_catalog.>) 0 AND NOT attisdropped),
 orders AS (SELECT attrelid AS id, pg_catalog.concat(pg_catalog.string_agg(pg_catalog.quote_ident(attname), ','
   ORDER BY attnum), ',') AS list FROM columns

@@ -32,10 +32,10 @@ types(rel, num, type) AS (SELECT attrelid, attnum, atttypid FROM pg_catalog.pg_a
   ON r.oid OPERATOR(pg_catalog.=) attrelid
     WHERE attnum OPERATOR(pg_catalog.>) 0 AND NOT attisdropped
   UNION SELECT rel, num, part FROM types JOIN pg_catalog.pg_type t ON t.oid OPERATOR(pg_catalog.=) type,
-    LATERAL (SELECT typelem UNION ALL SELECT typbasetype UNION ALL SELECT rngsubtype FROM pg_catalog.pg_range
+    LATERAL (SELECT typelem AS part UNION ALL SELECT typbasetype UNION ALL SELECT rngsubtype FROM pg_catalog.pg_range
       WHERE rngtypid OPERATOR(pg_catalog.=) t.oid
       UNION ALL SELECT atttypid FROM pg_catalog.pg_attribute WHERE attrelid OPERATOR(pg_catalog.=) typrelid
-      AND attnum OPERATOR(pg_catalog.>) 0) p (part) WHERE part OPERATOR(pg_catalog.<>) 0),
+      AND attnum OPERATOR(pg_catalog.>) 0) p WHERE part OPERATOR(pg_catalog.<>) 0),
 found(kind, name, detail) AS (
   SELECT 'hashed', partrelid::pg_catalog.regclass::pg_catalog.text, t.oid::pg_catalog.regtype::pg_catalog.text
     FROM pg_catalog.pg_partitioned_table JOIN relations r ON r.oid OPERATOR(pg_catalog.=) partrelid
@@ -48,7 +48,8 @@ found(kind, name, detail) AS (
   UNION SELECT 'checks', pg_catalog.concat(CASE WHEN contypid OPERATOR(pg_catalog.=) 0
     THEN conrelid::pg_catalog.regclass::pg_catalog.text ELSE contypid::pg_catalog.regtype::pg_catalog.text END, '.',
       conname), reason FROM pg_catalog.pg_constraint,
-    LATERAL (SELECT 'NOT VALID on a domain' WHERE contypid OPERATOR(pg_catalog.<>) 0 AND NOT convalidated
+    LATERAL (SELECT 'NOT VALID on a domain' AS reason
+      WHERE contypid OPERATOR(pg_catalog.<>) 0 AND NOT convalidated
       UNION ALL SELECT 'reads the time or the user'
       WHERE conbin::pg_catalog.text OPERATOR(pg_catalog.~) 'SQLVALUEFUNCTION'
       UNION ALL SELECT pg_catalog.concat('calls ', p.oid::pg_catalog.regproc)
@@ -59,7 +60,7 @@ found(kind, name, detail) AS (
       OR pronargs OPERATOR(pg_catalog.=) 0 OR proname OPERATOR(pg_catalog.=) 'current_setting'
       OR 'timestamptz'::pg_catalog.regtype OPERATOR(pg_catalog.=) ANY
         (pg_catalog.array_append(proargtypes::pg_catalog.oid[], prorettype))
-        AND proname OPERATOR(pg_catalog.!~) '_(pl|mi)_') LIMIT 1) r (reason)
+        AND proname OPERATOR(pg_catalog.!~) '_(pl|mi)_') LIMIT 1) r
     WHERE contype OPERATOR(pg_catalog.=) 'c' AND coninhcount OPERATOR(pg_catalog.=) 0
       AND (conrelid OPERATOR(pg_catalog.=) ANY (SELECT oid FROM relations)
       OR contypid OPERATOR(pg_catalog.=) ANY (SELECT type FROM types))
@@ -125,10 +126,9 @@ func (l *link) checkRestrictions(ctx context.Context) error {
 }
 
 // selectHasOwnOIDs tells the OIDs of tables, types, functions and roles from those of large objects, which are kept.
-const selectHasOwnOIDs = `SELECT EXISTS (SELECT id FROM ($values) v
-  WHERE id OPERATOR(pg_catalog.>=) 16384 INTERSECT (SELECT oid FROM pg_catalog.pg_class
-  UNION ALL SELECT oid FROM pg_catalog.pg_type UNION ALL SELECT oid FROM pg_catalog.pg_proc UNION ALL SELECT oid
-    FROM pg_catalog.pg_roles))`
+const selectHasOwnOIDs = `SELECT EXISTS (SELECT FROM ($values) v WHERE id OPERATOR(pg_catalog.>=) 16384
+  AND id OPERATOR(pg_catalog.=) ANY (SELECT oid FROM pg_catalog.pg_class UNION ALL SELECT oid FROM pg_catalog.pg_type
+    UNION ALL SELECT oid FROM pg_catalog.pg_proc UNION ALL SELECT oid FROM pg_catalog.pg_roles))`
 
 func (l *link) checkStoredOIDs(ctx context.Context, columns facts) error {
 	stale := facts{}

@@ -14,10 +14,11 @@ const selectSlotChanges = `WITH messages AS (SELECT lsn, xid::pg_catalog.text,
   pg_catalog.chr(pg_catalog.get_byte(data, 0)) AS kind, data
   FROM pg_catalog.pg_logical_slot_peek_binary_changes($slot, NULL, $limit, 'proto_version', '1', 'publication_names',
     $publication)),
+kinds(letter, verb, start) AS (
+  VALUES ('I', 'INSERT', 2), ('U', 'UPDATE', 2), ('D', 'DELETE', 2), ('T', 'TRUNCATE', 7)),
 changes AS (SELECT xid, verb, pg_catalog.concat('x', pg_catalog.encode(pg_catalog.substr(data, place, 4),
   'hex'))::pg_catalog.bit(32)::pg_catalog.int8::pg_catalog.oid AS id
-  FROM messages JOIN (VALUES ('I', 'INSERT', 2), ('U', 'UPDATE', 2), ('D', 'DELETE', 2), ('T', 'TRUNCATE', 7))
-    k (letter, verb, start) ON kind OPERATOR(pg_catalog.=) letter,
+  FROM messages JOIN kinds ON kind OPERATOR(pg_catalog.=) letter,
   pg_catalog.generate_series(start, CASE WHEN kind OPERATOR(pg_catalog.=) 'T' THEN pg_catalog.length(data)
     ELSE start END, 4) place)
 SELECT id AS name, pg_catalog.string_agg(DISTINCT verb, ', ') AS value FROM changes

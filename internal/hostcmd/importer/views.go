@@ -70,7 +70,7 @@ func (s *session) readViewDigest(ctx context.Context, name string) (string, erro
 		return "unpopulated", err
 	}
 	return s.queryValue(ctx, "SELECT coalesce(pg_catalog.sum("+formatHash([]string{"v.*"})+"), 0) FROM "+
-		quoteRelation(name)+" v")
+		quoteRelation(name)+" AS v")
 }
 
 // refreshViews fills the materialized views, since PostgreSQL cannot copy their rows. After the first copy, only a

@@ -98,7 +98,8 @@ var errFailing = errors.New("its subscription keeps failing")
 // selectLogEnd needs a superuser. Without the logging collector, the log is the server's standard error.
 const selectLogEnd = `SELECT pg_catalog.encode(pg_catalog.pg_read_binary_file(path,
   GREATEST(size OPERATOR(pg_catalog.-) 65536, 0), 65536), 'escape')
-FROM coalesce(pg_catalog.pg_current_logfile(), '/proc/self/fd/2') path, pg_catalog.pg_stat_file(path)
+FROM (SELECT coalesce(pg_catalog.pg_current_logfile(), '/proc/self/fd/2') AS path) log,
+  pg_catalog.pg_stat_file(path)
   WHERE size OPERATOR(pg_catalog.>) 0`
 
 var applyError = regexp.MustCompile(`ERROR: +(.*)\n(?:.*\n){0,2}?.*replication origin`)
