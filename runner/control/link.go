@@ -138,7 +138,7 @@ func (l *link) handleReply(reply *wire.Reply, received *replyValidator) error {
 	if reply.Ask == "" {
 		return nil
 	}
-	return l.startResponse(reply.Ask, reply.Body)
+	return l.startResponse(reply)
 }
 
 func (l *link) explainError(err error) error {

@@ -30,18 +30,18 @@ type responders map[string]responder
 func respondNoOtherHost() ([]byte, error) { return nil, errNoOtherHost }
 
 // startResponse answers a worker's request in the background, so that the receive loop is not blocked.
-func (l *link) startResponse(kind string, body []byte) error {
-	take, known := l.responders[kind]
+func (l *link) startResponse(request wire.Reply) error {
+	take, known := l.responders[request.Ask]
 	if !known {
-		return protocolError("a request for %.20q", kind)
+		return protocolError("a request for %.20q", request.Ask)
 	}
-	respond, err := take(body)
+	respond, err := take(request.Body)
 	if err != nil {
 		return err
 	}
 	go func() {
 		body, err := respond()
-		answer := wire.Answer{Kind: kind, Inside: errors.Is(err, errNoOtherHost)}
+		answer := wire.Answer{Number: request.Number, Inside: errors.Is(err, errNoOtherHost)}
 		if err != nil {
 			answer.Failed = err.Error()
 		}

@@ -214,6 +214,8 @@ type Reply struct {
 
 	// Ask is the kind of request that a step makes to the controller. Request.Answer answers it.
 	Ask  string `json:"ask,omitempty"`
+	// Number tells that request from the worker's earlier ones, whose answers may still arrive.
+	Number int64 `json:"number,omitempty"`
 	Body []byte `json:"body,omitempty"` // belongs to Ask, or to the Done that answers Tasks
 	More []byte `json:"more,omitempty"` // a leading chunk of the next Body, alone in its frame
 
@@ -302,7 +304,7 @@ const chunkSize = MaxFrame / 2
 
 // Answer is the controller's response to Reply.Ask. The requested data is in the frame's Body.
 type Answer struct {
-	Kind   string `json:"kind"`             // the kind of the request
+	Number int64 `json:"number"` // of the request
 	Failed string `json:"failed,omitempty"` // why the request failed
 	// Inside is set if the controller runs on the host itself and cannot reach other hosts.
 	Inside bool `json:"inside,omitempty"`

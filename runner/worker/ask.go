@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"sync"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,49 +12,63 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-// answers carries the controller's answers to the requests of steps.
-type answers chan wire.Request
+// answers hands each of the controller's answers to the request that waits for it.
+type answers struct {
+	mu      sync.Mutex
+	last    int64
+	waiting map[int64]chan wire.Request
+}
 
-// accept stores r and returns true if r is the controller's answer to a request from this worker.
-func (a answers) accept(r wire.Request) bool {
+// expect numbers a request. Once forget has been called, its answer is dropped.
+func (a *answers) expect() (number int64, answer chan wire.Request, forget func()) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.waiting == nil {
+		a.waiting = map[int64]chan wire.Request{}
+	}
+	a.last++
+	number, answer = a.last, make(chan wire.Request, 1)
+	a.waiting[number] = answer
+	return number, answer, func() {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		delete(a.waiting, number)
+	}
+}
+
+// accept reports whether r is an answer of the controller, and passes it on.
+func (a *answers) accept(r wire.Request) bool {
 	if r.Answer == nil {
 		return false
 	}
-	a.dropStale()
-	a <- r
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if answer, isAwaited := a.waiting[r.Answer.Number]; isAwaited {
+		answer <- r
+		delete(a.waiting, r.Answer.Number)
+	}
 	return true
 }
 
-// dropStale drops an answer that arrived too late for its request.
-func (a answers) dropStale() {
-	select {
-	case <-a:
-	default:
-	}
-}
-
-// askController sends a request to the controller and waits for the answer. Steps run sequentially, so only one request
-// is pending at a time. It returns errLocal if the controller runs on this host and cannot reach others.
+// askController sends a request to the controller and waits for the answer. It returns errLocal if the controller runs
+// on this host and cannot reach others.
 func (s *session) askController(ctx context.Context, kind string, body []byte, errLocal error) ([]byte, error) {
-	s.answers.dropStale()
-	s.box.send(wire.Reply{Ask: kind, Body: body})
-	for {
-		select {
-		case r := <-s.answers:
-			switch {
-			case r.Answer.Kind != kind:
-				continue
-			case r.Answer.Inside:
-				return nil, errLocal
-			case r.Answer.Failed != "":
-				return nil, errors.New(r.Answer.Failed)
-			}
-			return r.Body, nil
-		case <-s.box.gone:
-			return nil, errGone
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
+	number, answer, forget := s.answers.expect()
+	defer forget()
+	s.box.send(wire.Reply{Ask: kind, Number: number, Body: body})
+	select {
+	case r := <-answer:
+		switch {
+		case r.Answer.Inside:
+			return nil, errLocal
+		case r.Answer.Failed != "":
+			return nil, errors.New(r.Answer.Failed)
 		}
+		return r.Body, nil
+	case <-s.box.gone:
+		return nil, errGone
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
 	}
 }
 

@@ -35,7 +35,7 @@ func TestAStepAsksForANewConnection(t *testing.T) {
 			if asked := b.receive(); asked.Ask != wire.AskReach {
 				t.Fatalf("asked %+v", asked)
 			}
-			c.answer.Kind = wire.AskReach
+			c.answer.Number = 1
 			b.send(wire.Request{Answer: &c.answer})
 			if done := b.receive().Done; done == nil || done.Failure != nil {
 				t.Fatalf("%+v", done)

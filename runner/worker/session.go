@@ -64,7 +64,7 @@ type session struct {
 }
 
 func newSession(w Worker, box *outbox) *session {
-	s := &session{worker: w, box: box, answers: make(answers, 1), began: time.Now(), engine: &engine.Engine{
+	s := &session{worker: w, box: box, began: time.Now(), engine: &engine.Engine{
 		Host: w.Host, Begin: box.progress.begin,
 	}}
 	s.engine.Send = s.sendUnlessOvertaken

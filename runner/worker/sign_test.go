@@ -28,14 +28,14 @@ func TestCertificateComesInAFrame(t *testing.T) {
 		answer wire.Request
 		want   string
 	}{
-		"signed":  {wire.Request{Answer: &wire.Answer{Kind: wire.AskSign}, Body: []byte("certificate")}, ""},
-		"refused": {wire.Request{Answer: &wire.Answer{Kind: wire.AskSign, Failed: "not yours"}}, "not yours"},
+		"signed":  {wire.Request{Answer: &wire.Answer{Number: 1}, Body: []byte("certificate")}, ""},
+		"refused": {wire.Request{Answer: &wire.Answer{Number: 1, Failed: "not yours"}}, "not yours"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var got []byte
 			b := startBench(t, certificateRole(&got), filepath.Join(t.TempDir(), "lock"), time.Minute)
 			b.setup(false)
-			b.send(wire.Request{Answer: &wire.Answer{Kind: wire.AskSign, Failed: "an answer that nobody asked for"}})
+			b.send(wire.Request{Answer: &wire.Answer{Number: 1, Failed: "an answer that nobody asked for"}})
 			b.send(wire.Request{Apply: &wire.Apply{Roles: []string{"scripted"}}})
 			var asked runner.SigningRequest
 			question := b.receive()
