@@ -175,7 +175,8 @@ func (p Procedure) Admits(run []Step, hosts []Peer) bool {
 // Refusal returns the error for a run that is blocked by this unfinished procedure. The error explains how to resume or
 // roll back the procedure. Refusal returns nil once the cluster is fully usable again.
 func (p Procedure) Refusal(v *View, j Journal) *Refusal {
-	taken := p.Steps[:slices.IndexFunc(p.Steps, func(s Step) bool { return s.Action == j.Step })+1]
+	isLast := func(s Step) bool { return s.Action == j.Step }
+	taken := p.Steps[:slices.IndexFunc(p.Steps, isLast)+1]
 	if slices.ContainsFunc(taken, func(s Step) bool { return s.Whole }) {
 		return nil
 	}
@@ -186,6 +187,9 @@ func (p Procedure) Refusal(v *View, j Journal) *Refusal {
 	}
 	refusal := Refusing("%s, and that has not finished", j.What).
 		Next("run %s again with the same variables to resume it%s", p.Playbook, j.commandHint(p.Playbook))
+	if len(taken) == 0 && !slices.ContainsFunc(p.Undo, isLast) { // another release's step may lie anywhere
+		taken = p.Steps
+	}
 	if p.UndoPlaybook == "" || slices.ContainsFunc(taken, func(s Step) bool { return s.NoReturn }) {
 		return refusal
 	}
