@@ -8,8 +8,8 @@ import (
 	"syscall"
 )
 
-// Write replaces the file at path. The new file gets the mode and owner from the argument "like". If that is nil, the
-// mode is 0600.
+// Write replaces the file at path, so that it survives a power cut. The new file gets the mode and owner from the
+// argument "like". If that is nil, the mode is 0600.
 func Write(path string, content []byte, like fs.FileInfo) error {
 	return WriteWith(path, content, func(file *os.File) error {
 		if like != nil {
@@ -20,17 +20,35 @@ func Write(path string, content []byte, like fs.FileInfo) error {
 				return err
 			}
 		}
-		return file.Sync()
+		return nil
 	})
 }
 
 // Publish replaces a file that everybody may read. It does not sync, so the content need not survive a crash.
 func Publish(path, text string) error {
-	return WriteWith(path, []byte(text), func(file *os.File) error { return file.Chmod(0o644) })
+	return replace(path, []byte(text), func(file *os.File) error { return file.Chmod(0o644) })
 }
 
-// WriteWith replaces the file at path. finish gets the written file, of mode 0600, before it is renamed.
+// WriteWith is like Write. finish gets the written file, of mode 0600, before it is renamed.
 func WriteWith(path string, content []byte, finish func(*os.File) error) error {
+	err := replace(path, content, func(file *os.File) error {
+		if err := finish(file); err != nil {
+			return err
+		}
+		return file.Sync()
+	})
+	if err != nil {
+		return err
+	}
+	directory, err := os.Open(filepath.Dir(path)) // the new name is in it
+	if err != nil {
+		return err
+	}
+	defer directory.Close()
+	return directory.Sync()
+}
+
+func replace(path string, content []byte, finish func(*os.File) error) error {
 	file, err := os.CreateTemp(filepath.Dir(path), ".pgrun-new-") // the inventory loader ignores files with this prefix
 	if err != nil {
 		return err
