@@ -59,7 +59,8 @@ func showLostData(context.Context, *runner.Observer) (runner.Status, error) {
 	if !isDataLost.Load() {
 		return runner.Status{}, nil
 	}
-	return runner.Status{Faults: []string{"the data is lost: run `pgrun restore.yml -e latest=true`"}}, nil
+	lost := runner.Finding{Text: "the data is lost: run `pgrun restore.yml -e latest=true`"}
+	return runner.Status{Findings: []runner.Finding{lost}}, nil
 }
 
 func TestStatusPageHasNoConsent(t *testing.T) {

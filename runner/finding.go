@@ -232,29 +232,12 @@ type findingError struct {
 
 func (e *findingError) Unwrap() error { return e.error }
 
-// AddFindings adds faults to Findings, and their texts to Causes or Faults.
-func (s *Status) AddFindings(list ...Finding) {
-	for _, f := range list {
-		if f.Kind == FaultCause {
-			s.Causes = append(s.Causes, f.Text)
-		} else {
-			s.Faults = append(s.Faults, f.Text)
-		}
-	}
-	s.Findings = append(s.Findings, list...)
-}
+// AddFindings appends to Findings.
+func (s *Status) AddFindings(list ...Finding) { s.Findings = append(s.Findings, list...) }
 
-// AllFindings returns the result of Action.Show as findings: Findings, the other entries of Causes and Faults, and the
-// error.
+// AllFindings returns the result of Action.Show as findings, with its error as the last.
 func AllFindings(s Status, err error) []Finding {
-	var all []Finding
-	if len(s.Causes)+len(s.Faults) > 0 { // a role may withdraw its findings by clearing both
-		all = slices.Clone(s.Findings)
-	}
-	plain := slices.Concat(Finding{Layer: LayerMachine, Kind: FaultCause}.Each(s.Causes), Finding{}.Each(s.Faults))
-	all = append(all, slices.DeleteFunc(plain, func(copied Finding) bool {
-		return slices.ContainsFunc(s.Findings, func(f Finding) bool { return f.Text == copied.Text })
-	})...)
+	all := slices.Clone(s.Findings)
 	for i, f := range all {
 		if f.Code == "" && f.Kind == FaultUnknown {
 			all[i].Code = fault.StateUnknown

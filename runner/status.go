@@ -6,15 +6,9 @@ import "encoding/json"
 type Status struct {
 	// Facts are the columns of the service's table, in their order.
 	Facts []Fact
-	// Faults describe what is unhealthy, and what to do.
-	Faults []string
-	// Causes are faults that may explain faults of other services and hosts, such as a full disk. They are shown first.
-	Causes []string
-	// Findings are the classified faults; see AddFindings. Any other entry of Faults is only a warning.
+	// Findings say what is unhealthy, and what to do.
 	Findings []Finding
-	// Others holds the faults of other clusters in the run that this host monitors, by cluster.
-	Others map[string][]string
-	// OtherFindings is like Others, for classified faults.
+	// OtherFindings are those of the other clusters in the run that this host monitors, by cluster.
 	OtherFindings map[string][]Finding
 	// Notes are information about the whole cluster, not faults. Duplicates are shown once.
 	Notes []Note

@@ -16,7 +16,6 @@ import (
 
 // Most faults need a broken cluster to show, so this reads the source. Other modules' roles may leave the code out.
 func TestBuiltInFindingsHaveCodesAndAdviceAsValues(t *testing.T) {
-	passesOthersOn := []string{"roles/service/status.go: addLeftovers", "runner/worker/show.go: reportStatus"}
 	count := 0
 	for _, root := range []string{"roles", "runner/worker", "runner/control", "internal/status/diagnosis"} {
 		err := filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {
@@ -29,9 +28,7 @@ func TestBuiltInFindingsHaveCodesAndAdviceAsValues(t *testing.T) {
 			}
 			count++
 			for function, flaw := range listFindingFlaws(file) {
-				if place := path + ": " + function; !slices.Contains(passesOthersOn, place) {
-					t.Errorf("%s %s", place, flaw)
-				}
+				t.Errorf("%s: %s %s", path, function, flaw)
 			}
 			return nil
 		})
@@ -45,9 +42,8 @@ func TestBuiltInFindingsHaveCodesAndAdviceAsValues(t *testing.T) {
 }
 
 const (
-	lacksCode    = "makes a finding without a Code: see internal/fault"
-	isPlainFault = "reports a fault as a string: use AddFindings"
-	isPlainCure  = "gives advice as a string: use Cure and advice.Run"
+	lacksCode   = "makes a finding without a Code: see internal/fault"
+	isPlainCure = "gives advice as a string: use Cure and advice.Run"
 )
 
 func TestFindingFlawsAreFound(t *testing.T) {
@@ -56,14 +52,9 @@ func TestFindingFlawsAreFound(t *testing.T) {
 		`_ = []runner.Finding{{Text: "x"}}`:      lacksCode,
 		`_ = runner.Finding{}.With("x")`:         lacksCode,
 		`f := runner.Finding{}`:                  lacksCode,
-		`s.Faults = append(s.Faults, "x")`:       isPlainFault,
-		`s.Causes, err = read()`:                 isPlainFault,
-		`_ = runner.Status{Faults: list}`:        isPlainFault,
-		`_ = service.Service{Left: list}`:        isPlainFault,
 		`f.Advise("x", "y")`:                     isPlainCure,
 		`f.With("x: run site.yml")`:              isPlainCure,
 		"advice.Say(`or ` + \"`pgrun status`\")": isPlainCure,
-		`s.Faults, s.Causes = nil, nil`:          "",
 		`return runner.Finding{}`:                "",
 		`_ = runner.Finding{Code: c}.Cure(w, a)`: "",
 	} {
@@ -116,10 +107,6 @@ func findLiteralFlaw(literal *ast.CompositeLit) string {
 				return lacksCode
 			}
 		}
-	case "runner.Status", "service.Service":
-		if setsField(literal, "Faults") || setsField(literal, "Left") {
-			return isPlainFault
-		}
 	}
 	return ""
 }
@@ -133,16 +120,9 @@ func setsField(literal *ast.CompositeLit, name string) bool {
 
 func isEmptyFinding(e ast.Expr) bool { return types.ExprString(e) == "runner.Finding{}" }
 
-var plainFaults = regexp.MustCompile(`\.(Faults|Causes)$|^status\.Others`)
-
 func findAssignmentFlaw(assignment *ast.AssignStmt) string {
 	if assignment.Tok == token.DEFINE && slices.ContainsFunc(assignment.Rhs, isEmptyFinding) {
 		return lacksCode
-	}
-	for _, target := range assignment.Lhs {
-		if plainFaults.MatchString(types.ExprString(target)) && types.ExprString(assignment.Rhs[0]) != "nil" {
-			return isPlainFault
-		}
 	}
 	return ""
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/roletest"
 )
 
 func threeHealthy(me string) *simulator { return newSimulator(me, "db1", "db2", "db3") }
@@ -65,7 +66,7 @@ func TestStatus(t *testing.T) {
 	look := func() string {
 		status, err := newInventory("").Action(t, "db3", Name, "status").Show(t.Context(), newInventory("").Observer(t, "db3",
 			Name, h))
-		return fmt.Sprint(status.Facts, append(status.Causes, status.Faults...), err)
+		return fmt.Sprint(status.Facts, append(roletest.Causes(status), roletest.Faults(status)...), err)
 	}
 	if got := look(); got != "[{role leader} {data 0.0 of 8590 MB} {version 3.5.16}] [] <nil>" {
 		t.Error(got)

@@ -113,7 +113,7 @@ func (r *Role) showStatus(ctx context.Context, o *runner.Observer) (runner.Statu
 	status, err := m.serviceSpec().Status(ctx, o)
 	if slices.ContainsFunc(status.Findings, func(f runner.Finding) bool { return f.Code == fault.DataMissing }) &&
 		m.isLostEverywhere(ctx, o) {
-		status.Faults, status.Causes, status.Findings = nil, nil, nil
+		status.Findings = nil
 		status.AddFindings(m.findingOfLoss("etcd has no quorum, and its data is missing").
 			Explain("%s on %s has no data. If its disk is missing, mount it.", m.data, m.me.Name))
 		return status, err
@@ -124,7 +124,7 @@ func (r *Role) showStatus(ctx context.Context, o *runner.Observer) (runner.Statu
 	}
 	if damage := m.findDamage(ctx, o); len(damage) > 0 {
 		down := status.Findings[i] // it explains the ports that the other members find closed
-		status.Faults, status.Causes, status.Findings = nil, nil, nil
+		status.Findings = nil
 		if damage[0].Code == fault.EtcdNoQuorum { // that is the only fault, on every member
 			status.AddFindings(damage...)
 			return status, err

@@ -7,13 +7,14 @@ import (
 
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/roletest"
 )
 
 func TestStatus(t *testing.T) {
 	c, b := newCluster("", "", "", ""), newBalancer()
 	look := func() string {
 		s, err := c.Action(t, "lb1", "haproxy", "status").Show(t.Context(), c.Observer(t, "lb1", "haproxy", b))
-		return fmt.Sprint(s.Facts, s.Faults, err)
+		return fmt.Sprint(s.Facts, roletest.Faults(s), err)
 	}
 	if got := look(); !strings.Contains(got, "HAProxy is not installed: run `pgrun site.yml`") {
 		t.Error(got)

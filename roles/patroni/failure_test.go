@@ -11,6 +11,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/roletest"
 )
 
 const (
@@ -228,7 +229,7 @@ func TestStatusNamesALastingCause(t *testing.T) {
 			var said string
 			for _, host := range []string{"db2", "db3"} {
 				s, err := in.Action(t, host, "patroni", "status").Show(t.Context(), in.Observer(t, host, "patroni", m))
-				said += fmt.Sprintln(s.Causes, s.Faults, err)
+				said += fmt.Sprintln(roletest.Causes(s), roletest.Faults(s), err)
 			}
 			if !strings.Contains(said, c.want) || strings.Contains(said, "wait") != (c.want == none) {
 				t.Errorf("want %q in\n%s", c.want, said)

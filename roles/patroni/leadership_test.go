@@ -12,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/roletest"
 )
 
 func silenceMember(m *machine, address string) {
@@ -60,8 +61,8 @@ func TestStatusReportsItsViewBeforeAMajorUpgrade(t *testing.T) {
 		m.Serve("GET", "http://10.0.0.11:8008/patroni", 200,
 			`{"state":"running","role":"primary","server_version":150018,"patroni":{"version":"4.0.7","scope":"orders"}}`)
 	})
-	if !strings.Contains(fmt.Sprint(status.Causes), "PostgreSQL 15 is running") {
-		t.Errorf("causes: %q", status.Causes)
+	if !strings.Contains(fmt.Sprint(roletest.Causes(status)), "PostgreSQL 15 is running") {
+		t.Errorf("causes: %q", roletest.Causes(status))
 	}
 	if views := record.List[observed.Cluster](status); len(views) != 1 || !views[0].Members[0].Primary {
 		t.Errorf("views: %+v", views)

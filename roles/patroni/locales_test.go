@@ -10,6 +10,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/roletest"
 )
 
 const psqlPath = "/usr/lib/postgresql/17/bin/psql"
@@ -95,8 +96,8 @@ func TestStatusNamesALackingLocale(t *testing.T) {
 			return m.psql(c)
 		}, psqlPath)
 		s, err := c.Action(t, "db2", "patroni", "status").Show(t.Context(), c.Observer(t, "db2", "patroni", m))
-		if err != nil || len(s.Faults) != 1 || !strings.Contains(fmt.Sprint(s.Faults), want) {
-			t.Errorf("%q, %v; want %q", s.Faults, err, want)
+		if err != nil || len(roletest.Faults(s)) != 1 || !strings.Contains(fmt.Sprint(roletest.Faults(s)), want) {
+			t.Errorf("%q, %v; want %q", roletest.Faults(s), err, want)
 		}
 	}
 }

@@ -3,6 +3,8 @@ package patroni_test
 import (
 	"strings"
 	"testing"
+
+	"github.com/pgrun/pgrun/runner/roletest"
 )
 
 func TestOnlyAMembersInvalidatedSlotIsRenewed(t *testing.T) {
@@ -13,8 +15,8 @@ func TestOnlyAMembersInvalidatedSlotIsRenewed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(status.Faults) != 1 || !strings.HasPrefix(status.Faults[0], "the slot db2 on db1 is invalidated") {
-		t.Errorf("the faults are %q", status.Faults)
+	if len(roletest.Faults(status)) != 1 || !strings.HasPrefix(roletest.Faults(status)[0], "the slot db2 on db1 is invalidated") {
+		t.Errorf("the faults are %q", roletest.Faults(status))
 	}
 	if steps := apply(t, in, "db1", m, true); len(m.sql) > 0 || !strings.Contains(steps, "slot db2") {
 		t.Errorf("check mode ran %q:\n%s", m.sql, steps)

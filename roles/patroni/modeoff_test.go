@@ -36,8 +36,8 @@ func TestStatusWithoutASynchronousStandby(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(s.Faults) != 1 || !strings.HasPrefix(s.Faults[0], want) {
-			t.Errorf("%s: %q, want %q", mode, s.Faults, want)
+		if len(roletest.Faults(s)) != 1 || !strings.HasPrefix(roletest.Faults(s)[0], want) {
+			t.Errorf("%s: %q, want %q", mode, roletest.Faults(s), want)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/runner/roletest"
 )
 
 func TestReplayIsJudgedByTime(t *testing.T) {
@@ -30,7 +31,7 @@ func TestReplayIsJudgedByTime(t *testing.T) {
 			m.unarchived = `{"replay":{"position":"0/3000000","pid":71,` + c.state + `}}`
 			began := time.Now()
 			s, err := in.Action(t, "db2", "patroni", "status").Show(t.Context(), in.Observer(t, "db2", "patroni", m))
-			causes := strings.Join(s.Causes, "\n")
+			causes := strings.Join(roletest.Causes(s), "\n")
 			if err != nil || time.Since(began) != c.takes ||
 				(strings.Contains(causes, "replay has stalled") != c.isStalled) || c.isHung && !strings.Contains(causes, " 71") {
 				t.Errorf("%s: after %s: %s, %v", name, time.Since(began), causes, err)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/roletest"
 )
 
 func TestStatusOfConnections(t *testing.T) {
@@ -65,8 +66,8 @@ func TestStatusOfSuspendedProcesses(t *testing.T) {
 		m.Put(fmt.Sprintf("/proc/%d/stat", pid), fmt.Sprintf("%d (postgres) T 1 70", pid))
 		m.unarchived = `{"replay":{"position":"0/3000000","backlog":128000000,"pid":71}}`
 		s, err := in.Action(t, host, "patroni", "status").Show(t.Context(), in.Observer(t, host, "patroni", m))
-		if err != nil || len(s.Causes) != 1 || !strings.HasPrefix(s.Causes[0], want) {
-			t.Errorf("%s: %q, %v", host, s.Causes, err)
+		if err != nil || len(roletest.Causes(s)) != 1 || !strings.HasPrefix(roletest.Causes(s)[0], want) {
+			t.Errorf("%s: %q, %v", host, roletest.Causes(s), err)
 		}
 	}
 }

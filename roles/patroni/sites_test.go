@@ -208,8 +208,8 @@ func TestStatusOfALeaderElsewhere(t *testing.T) {
 				got += note.Text
 			}
 		}
-		if err != nil || len(status.Faults) > 0 || got != x.want {
-			t.Errorf("%+v: %q, %q, %v", x, got, status.Faults, err)
+		if err != nil || len(roletest.Faults(status)) > 0 || got != x.want {
+			t.Errorf("%+v: %q, %q, %v", x, got, roletest.Faults(status), err)
 		}
 	}
 }

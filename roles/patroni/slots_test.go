@@ -82,7 +82,7 @@ func TestASlotThatWaitsForAPreparedTransaction(t *testing.T) {
 				t.Errorf("prepared %s s ago: %s; etcd has %v", age, said, m.settings["slots"])
 			}
 			status, _ := c.Action(t, "db1", "patroni", "status").Show(t.Context(), c.Observer(t, "db1", "patroni", m))
-			faults := strings.Join(status.Faults, "\n")
+			faults := strings.Join(roletest.Faults(status), "\n")
 			if !strings.Contains(faults, "lacks the permanent slot cdc") ||
 				strings.Contains(faults, "`ROLLBACK PREPARED 'x'`") == wantsFailure {
 				t.Errorf("prepared %s s ago, the faults are %q", age, faults)

@@ -62,7 +62,7 @@ func (r *Role) readStatus(ctx context.Context, o *runner.Observer, measures bool
 		return nil
 	}, func() (err error) {
 		status, err = service.DownAs(ctx, o, "Patroni", conf.Unit, ownFault(fault.ServiceDown, runner.FaultDown))
-		if down = err != nil || len(status.Faults) > 0; down {
+		if down = err != nil || len(status.Findings) > 0; down {
 			status.AddFindings(r.explainSilence(ctx, o)...)
 			if open := upgradestate.Unfinished(ctx, o.Get, o.View); open != nil { // site.yml refuses to run
 				withdrawFaults(&status)
@@ -102,7 +102,6 @@ func (r *Role) readStatus(ctx context.Context, o *runner.Observer, measures bool
 
 // withdrawFaults removes all findings but the causes.
 func withdrawFaults(status *runner.Status) {
-	status.Faults = nil
 	isNoCause := func(f runner.Finding) bool { return f.Kind != runner.FaultCause }
 	status.Findings = slices.DeleteFunc(status.Findings, isNoCause)
 }

@@ -195,7 +195,7 @@ func TestStatusOfTheCopy(t *testing.T) {
 		if err != nil || s.Facts[len(s.Facts)-1] != (runner.Fact{Name: "copy", Value: "2026-12-21T14:05:00Z"}) {
 			t.Errorf("%s: %v, %v", x.state, s.Facts, err)
 		}
-		if got := strings.Join(s.Faults, "\n"); !strings.Contains(got, x.fault) || (got == "") != (x.fault == "") {
+		if got := strings.Join(roletest.Faults(s), "\n"); !strings.Contains(got, x.fault) || (got == "") != (x.fault == "") {
 			t.Errorf("%s for %s: %q", x.state, x.age, got)
 		}
 	}

@@ -59,7 +59,7 @@ func TestStatusOfRestoreTest(t *testing.T) {
 			h.Put("/var/lib/pgbackrest/trial.json", x.report)
 		}
 		s, err := c.Action(t, "backup1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "backup1", "pgbackrest", h))
-		got, fault := fmt.Sprint(s.Facts), strings.Join(s.Faults, "")
+		got, fault := fmt.Sprint(s.Facts), strings.Join(roletest.Faults(s), "")
 		if err != nil || !strings.Contains(got, x.fact) || !strings.HasPrefix(fault, x.fault) ||
 			x.fault == "" && fault != "" {
 			t.Errorf("%s, %s: %s, %s, %v", x.report, x.state, got, fault, err)
@@ -79,8 +79,8 @@ func TestStatusNamesTheIndexesThatTheRestoreTestRejected(t *testing.T) {
 		h.Put("/var/lib/pgbackrest/trial.json.indexes",
 			`[{"database": "app", "command": "REINDEX INDEX CONCURRENTLY public.codes"}]`)
 		s, err := c.Action(t, "backup1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "backup1", "pgbackrest", h))
-		if err != nil || !strings.Contains(fmt.Sprint(s.Faults), want) {
-			t.Errorf("%s, %v, want %s", s.Faults, err, want)
+		if err != nil || !strings.Contains(fmt.Sprint(roletest.Faults(s)), want) {
+			t.Errorf("%s, %v, want %s", roletest.Faults(s), err, want)
 		}
 	}
 }
@@ -94,7 +94,7 @@ func TestStatusWithoutService(t *testing.T) {
 	h.Say(full, "pgbackrest", "info")
 	s, err := c.Action(t, "db1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "db1", "pgbackrest", h))
 	const want = "[{last backup 2026-12-21 01:00Z, full} {restorable since 2026-12-21 01:00Z} {size 32 MB} {version 2.55.1}] [] <nil>"
-	if got := fmt.Sprint(s.Facts, s.Faults, err); got != want {
+	if got := fmt.Sprint(s.Facts, roletest.Faults(s), err); got != want {
 		t.Errorf("%s\nwant %s", got, want)
 	}
 }
@@ -114,8 +114,8 @@ func TestStatusOfAFailedBackup(t *testing.T) {
 		h.SetUnit(modules.Unit{Name: "pgrun-backup@diff.service", ActiveState: "failed", Started: time.Unix(began, 0)})
 		h.Say(full, "pgbackrest", "info")
 		s, err := c.Action(t, "backup1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "backup1", "pgbackrest", h))
-		if err != nil || strings.Contains(fmt.Sprint(s.Faults), "the diff backup started at") != want {
-			t.Errorf("begun at %d: %q, %v", began, s.Faults, err)
+		if err != nil || strings.Contains(fmt.Sprint(roletest.Faults(s)), "the diff backup started at") != want {
+			t.Errorf("begun at %d: %q, %v", began, roletest.Faults(s), err)
 		}
 	}
 }
@@ -179,9 +179,9 @@ func TestStatusOfDroppedWAL(t *testing.T) {
 			h.Put("/etc/pgbackrest/dropped", "# HELP\n# TYPE\npgrun_wal_dropped_timestamp_seconds "+x.noted+"\n")
 		}
 		s, err := c.Action(t, "db1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "db1", "pgbackrest", h))
-		reported := strings.Contains(strings.Join(s.Causes, "\n"), "no later backup in the repository on backup1")
+		reported := strings.Contains(strings.Join(roletest.Causes(s), "\n"), "no later backup in the repository on backup1")
 		if err != nil || reported != x.told {
-			t.Errorf("%s: %v, %s, want it told: %t", x.name, err, s.Faults, x.told)
+			t.Errorf("%s: %v, %s, want it told: %t", x.name, err, roletest.Faults(s), x.told)
 		}
 	}
 }
@@ -197,7 +197,7 @@ func TestStatusOfDroppedWALWithoutAnswer(t *testing.T) {
 		h.Say(noAnswer(), "pgbackrest", "info")
 		h.Put("/etc/pgbackrest/dropped", "# HELP\n# TYPE\npgrun_wal_dropped_timestamp_seconds 1797814821\n")
 		s, err := c.Action(t, "db1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "db1", "pgbackrest", h))
-		reported := strings.Join(append(s.Causes, s.Faults...), "\n")
+		reported := strings.Join(append(roletest.Causes(s), roletest.Faults(s)...), "\n")
 		if strings.Contains(reported, "WAL was dropped") == (want == "") || !strings.Contains(reported, want) ||
 			strings.Contains(reported, "no later backup") ||
 			(err != nil) != (want == "") {
@@ -220,8 +220,8 @@ func TestStatusOfNeglectedBackups(t *testing.T) {
 		h.Say(strings.Replace(full, `"label":`, `"reference":`+x.reference+`,"label":`, 1), "pgbackrest", "info")
 		h.Say(x.folders, listsBackups()...)
 		s, err := c.Action(t, "backup1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "backup1", "pgbackrest", h))
-		if err != nil || !strings.HasPrefix(fmt.Sprint(s.Faults), x.want) {
-			t.Errorf("%q, %v; want %s", s.Faults, err, x.want)
+		if err != nil || !strings.HasPrefix(fmt.Sprint(roletest.Faults(s)), x.want) {
+			t.Errorf("%q, %v; want %s", roletest.Faults(s), err, x.want)
 		}
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/roletest"
 )
 
 // On real hosts, replicas followed the timeline of a server that had been promoted by mistake, after it was stopped.
@@ -41,11 +43,13 @@ func TestStrayTimeline(t *testing.T) {
 		}
 		h.Say(has, "pgbackrest", "info")
 		s, err := c.Action(t, "backup1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "backup1", "pgbackrest", h))
-		s.Faults = slices.DeleteFunc(s.Faults, func(f string) bool { return strings.Contains(f, "run `pgrun backup.yml`") })
-		if reported := strings.Contains(strings.Join(s.Faults, ""),
+		s.Findings = slices.DeleteFunc(s.Findings, func(f runner.Finding) bool {
+			return strings.Contains(f.Text, "run `pgrun backup.yml`")
+		})
+		if reported := strings.Contains(strings.Join(roletest.Faults(s), ""),
 			"the archive has timeline 3, but the leader db1 is on timeline 2"); err != nil || reported != x.stray ||
-			len(s.Faults) > 0 != x.stray {
-			t.Errorf("%s: %q, %v", x.name, s.Faults, err)
+			len(roletest.Faults(s)) > 0 != x.stray {
+			t.Errorf("%s: %q, %v", x.name, roletest.Faults(s), err)
 		}
 	}
 }
@@ -62,7 +66,7 @@ func TestTimelineOfTheLostClusterIsNotStray(t *testing.T) {
 	})
 	h.Say(strings.Replace(full, `"max":"000000010000000000000009"`, `"max":"000000090000000000000009"`, 1), "pgbackrest", "info")
 	s, err := c.Action(t, "backup1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "backup1", "pgbackrest", h))
-	if err != nil || len(s.Faults) > 0 || len(s.Causes) != 1 || !strings.Contains(s.Causes[0], "restore.yml -e latest=true") {
-		t.Errorf("%q, %q, %v", s.Causes, s.Faults, err)
+	if err != nil || len(roletest.Faults(s)) > 0 || len(roletest.Causes(s)) != 1 || !strings.Contains(roletest.Causes(s)[0], "restore.yml -e latest=true") {
+		t.Errorf("%q, %q, %v", roletest.Causes(s), roletest.Faults(s), err)
 	}
 }

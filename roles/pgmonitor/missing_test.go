@@ -6,6 +6,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/pgmonitor"
+	"github.com/pgrun/pgrun/runner/roletest"
 )
 
 const (
@@ -39,8 +40,8 @@ func TestWithoutPgBouncersExporter(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(status.Faults) > 0 {
-			t.Errorf("status: %q", status.Faults)
+		if len(roletest.Faults(status)) > 0 {
+			t.Errorf("status: %q", roletest.Faults(status))
 		}
 
 		h.Offer(fake.Package{Name: poolerExporter, Version: "1:0.10.2-1", Units: []string{poolerExporter}})

@@ -89,11 +89,11 @@ func TestFaultsOfOtherClusters(t *testing.T) {
 	}{{c.Watch.Clusters, 0, 2}, {[]runner.Watched{{Name: "stock"}}, 0, 0}, {nil, 2, 0}} {
 		c.Watch.Clusters = test.watched
 		status, err := c.Action(t, "mon1", pgmonitor.Name, "status").Show(t.Context(), c.Observer(t, "mon1", pgmonitor.Name, h))
-		named := strings.Count(strings.Join(status.Faults, "\n"), "(cluster stock)")
+		named := strings.Count(strings.Join(roletest.Faults(status), "\n"), "(cluster stock)")
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(status.Faults) != test.own || named != test.own || len(status.OtherFindings["stock"]) != test.stock {
+		if len(roletest.Faults(status)) != test.own || named != test.own || len(status.OtherFindings["stock"]) != test.stock {
 			t.Errorf("%+v, %v; want %d and %d faults", status, err, test.own, test.stock)
 		}
 	}
@@ -114,7 +114,7 @@ func TestARemovedTargetIsNoFault(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if faults := strings.Join(status.Faults, "\n"); !strings.Contains(faults, "from node of db2: ") {
+	if faults := strings.Join(roletest.Faults(status), "\n"); !strings.Contains(faults, "from node of db2: ") {
 		t.Error(faults)
 	}
 }

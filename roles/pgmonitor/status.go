@@ -100,7 +100,7 @@ func (r *Role) showStatus(ctx context.Context, o *runner.Observer) (runner.Statu
 	}
 	for _, s := range []service.Service{r.prometheusService(), r.alertmanagerService()} {
 		down, err := service.Down(ctx, o, s.Title, s.Unit.Name+".service")
-		if err != nil || len(down.Faults) > 0 {
+		if err != nil || len(down.Findings) > 0 {
 			status.AddFindings(down.Findings...)
 			return status, err
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/roletest"
 )
 
 // A CA may sign for only weeks. Such a certificate is not a fault until site.yml has had time to renew it.
@@ -17,8 +18,8 @@ func TestAShortCertificateIsNoFault(t *testing.T) {
 		t.Fatal(err)
 	}
 	s, err := c.Action(t, "db1", "pki", "status").Show(t.Context(), c.Observer(t, "db1", "pki", h))
-	if err != nil || len(s.Faults) > 0 {
-		t.Errorf("%v, %s", err, strings.Join(s.Faults, "; "))
+	if err != nil || len(roletest.Faults(s)) > 0 {
+		t.Errorf("%v, %s", err, strings.Join(roletest.Faults(s), "; "))
 	}
 	end := parseCertificate(t, h.Content(pki.CertificatePath("postgres"))).NotAfter.Format(time.DateOnly)
 	want := []runner.Fact{{Name: "certificates", Value: "1"}, {Name: "valid until", Value: end}, {Name: "first to end", Value: "postgres"}}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/roletest"
 )
 
 func TestStatusOfADiskWithFreeSpace(t *testing.T) {
@@ -19,7 +20,7 @@ func TestStatusOfADiskWithFreeSpace(t *testing.T) {
 		h.Answer(func(run modules.Command) (string, error) { return df(run, roomy, c.inodes+" /"), nil }, "df")
 		h.Put("/proc/self/mountinfo", "21 1 8:1 / / rw - ext4 /dev/sda1 "+c.options+"\n")
 		s, err := in.Action(t, "db1", Name, "status").Show(t.Context(), in.Observer(t, "db1", Name, h))
-		if got := fmt.Sprint(s.Causes, err); !strings.Contains(got, c.want) {
+		if got := fmt.Sprint(roletest.Causes(s), err); !strings.Contains(got, c.want) {
 			t.Errorf("%+v: %s", c, got)
 		}
 	}
@@ -43,7 +44,7 @@ func TestReadOnlyDiskQuotesTheKernel(t *testing.T) {
 	h.Put("/proc/self/mountinfo", "21 1 8:1 / / ro - ext4 /dev/sda1 rw\n")
 	h.Say("eth0: link up\nEXT4-fs (sda1): Remounting filesystem read-only\n", "journalctl")
 	s, err := in.Action(t, "db1", Name, "status").Show(t.Context(), in.Observer(t, "db1", Name, h))
-	if got := fmt.Sprint(s.Causes, err); !strings.Contains(got, "kernel logged: EXT4-fs (sda1): Remounting") {
+	if got := fmt.Sprint(roletest.Causes(s), err); !strings.Contains(got, "kernel logged: EXT4-fs (sda1): Remounting") {
 		t.Error(got)
 	}
 }

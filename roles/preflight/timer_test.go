@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/runner/roletest"
 )
 
 func TestStatusReportsAFailedTimerRun(t *testing.T) {
@@ -14,7 +15,7 @@ func TestStatusReportsAFailedTimerRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(s.Faults) != 1 || !strings.Contains(s.Faults[0], "The error was: all.yml:1:11: unknown key: see") {
+	if len(roletest.Faults(s)) != 1 || !strings.Contains(roletest.Faults(s)[0], "The error was: all.yml:1:11: unknown key: see") {
 		t.Errorf("%+v", s)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -69,9 +70,6 @@ type Service struct {
 	Causes func(ctx context.Context, o *runner.Observer, unhealthy error) ([]runner.Finding, error)
 	// Facts returns the status details to show besides the version.
 	Facts func(ctx context.Context, o *runner.Observer) ([]runner.Fact, error)
-	// Left describes leftovers from manual changes or interrupted work, and how to clean them up. They do not make the
-	// service unhealthy.
-	Left func(ctx context.Context, o *runner.Observer) ([]string, error)
 	// Warn prints warnings that do not block the run.
 	Warn func(ctx context.Context, t *runner.Target)
 	// Rank orders the hosts, lowest first.
@@ -178,13 +176,13 @@ func (s Service) awaitHealthy(ctx context.Context, t *runner.Target) error {
 // whyUnhealthy returns what is wrong with the service, or "" if it is healthy.
 func (s Service) whyUnhealthy(ctx context.Context, o *runner.Observer) string {
 	status, err := Down(ctx, o, s.Title, s.Unit.Name)
-	if err == nil && len(status.Faults) == 0 && s.Well != nil {
+	if err == nil && len(status.Findings) == 0 && s.Well != nil {
 		err = s.Well(ctx, o)
 	}
 	if err != nil {
 		return err.Error()
 	}
-	return strings.Join(status.Faults, "; ")
+	return lists.Join(status.Findings, "; ", func(f runner.Finding) string { return f.Text })
 }
 
 // versionMismatch returns "" if the running version is the installed one, and a description otherwise.

@@ -102,8 +102,7 @@ func (s Service) describeRunning(ctx context.Context, o *runner.Observer, status
 	return s.Well(ctx, o)
 }
 
-// addLeftovers reports what an interrupted run left behind: files that the service has not reloaded, plus whatever
-// the s.Left callback reports.
+// addLeftovers reports what an interrupted run left behind: files that the service has not reloaded.
 func (s Service) addLeftovers(ctx context.Context, o *runner.Observer, status *runner.Status) error {
 	unread, _, err := s.Running().Stale(ctx, o)
 	if err != nil {
@@ -112,12 +111,7 @@ func (s Service) addLeftovers(ctx context.Context, o *runner.Observer, status *r
 	if len(unread) > 0 {
 		status.AddFindings(observe.DescribeUnread(s.Title, unread))
 	}
-	if s.Left == nil {
-		return nil
-	}
-	more, err := s.Left(ctx, o)
-	status.Faults = append(status.Faults, more...)
-	return err
+	return nil
 }
 
 // Unread returns the fault for a service whose files have changed since it read them.

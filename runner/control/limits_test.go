@@ -32,7 +32,7 @@ func (*verboseRole) Actions() []runner.Action {
 	return []runner.Action{{Name: "status", Show: func(context.Context, *runner.Observer) (runner.Status, error) {
 		return runner.Status{
 			Facts: []runner.Fact{{Name: "size", Value: "a fact"}}, Notes: []runner.Note{{Text: "a note"}},
-			Faults: []string{"a fault"}, Records: []runner.Record{{Type: "a record", Data: []byte("1")}},
+			Findings: []runner.Finding{{Text: "a fault"}}, Records: []runner.Record{{Type: "a record", Data: []byte("1")}},
 		}, nil
 	}}}
 }

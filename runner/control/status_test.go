@@ -70,7 +70,9 @@ func (p *page) Actions() []runner.Action {
 		status.Add("known", fmt.Sprintf("%q %t, %s", p.Superuser.Reveal(), p.Superuser.IsSet(), p.Authority))
 		status.Add(runner.FactVersion, p.Version)
 		if p.Version == "" {
-			status.Causes, status.Faults = []string{"the disk is full"}, []string{"it does not run"}
+			status.Findings = []runner.Finding{
+				{Text: "the disk is full", Layer: runner.LayerMachine, Kind: runner.FaultCause}, {Text: "it does not run"},
+			}
 		}
 		return status, nil
 	}}}

@@ -22,7 +22,7 @@ func (*lookout) Apply(context.Context, *runner.Target) error { return nil }
 func (*lookout) Actions() []runner.Action {
 	return []runner.Action{{Name: "status", Show: func(_ context.Context, o *runner.Observer) (status runner.Status, err error) {
 		status.Add("knows", fmt.Sprintf("peers %d, by %v, others %d", len(o.Peers()), o.Watch.By, len(o.Watch.Clusters)))
-		status.Others = map[string][]string{"stock": {"fault"}}
+		status.OtherFindings = map[string][]runner.Finding{"stock": {{Text: "fault", Layer: runner.LayerMonitoring}}}
 		return status, nil
 	}}}
 }

@@ -143,8 +143,7 @@ func (s *session) reportStatus(ctx context.Context, a wire.Action, action runner
 		s.engine.Tell(event)
 	}
 	for _, other := range o.Watch.Clusters {
-		plain := runner.Finding{Layer: runner.LayerMonitoring}.Each(status.Others[other.Name])
-		for _, f := range slices.Concat(status.OtherFindings[other.Name], plain) {
+		for _, f := range status.OtherFindings[other.Name] {
 			event.Why, event.Cause, event.Cluster, event.Finding = f.Text, false, other.Name, f
 			s.engine.Tell(event)
 		}

@@ -107,7 +107,7 @@ func TestIgnoredDenialIsNotHealthy(t *testing.T) {
 func TestUnreadableFileKeepsOtherFindings(t *testing.T) {
 	r := &watchedReader{Reader: failingReader{err: failOpen(syscall.EIO)}, isRoot: true}
 	err := runner.Finding{Broken: true}.Wrap(fmt.Errorf("cannot check: %w", failRead(t.Context(), r, "file")))
-	got := r.conclude(&runner.Status{Causes: []string{"the disk is full"}}, err)
+	got := r.conclude(&runner.Status{Findings: []runner.Finding{{Text: "the disk is full"}}}, err)
 	if len(got) != 2 || got[0].Text != "the disk is full" || got[1].Kind != runner.FaultUnknown || got[1].Broken {
 		t.Errorf("findings: %+v", got)
 	}

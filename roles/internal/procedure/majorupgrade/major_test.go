@@ -91,8 +91,8 @@ func TestStatusOfAStoppedMember(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(s.Faults) != 1 || !strings.Contains(s.Faults[0], want) {
-			t.Errorf("at %s: %q", step, s.Faults)
+		if len(roletest.Faults(s)) != 1 || !strings.Contains(roletest.Faults(s)[0], want) {
+			t.Errorf("at %s: %q", step, roletest.Faults(s))
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgrun/pgrun/roles/internal/procedure/region"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/roletest"
 )
 
 // fallBehind gives milan WAL whose replay takes that long, at 1 MB/s.
@@ -69,7 +70,7 @@ func TestStatusSaysWhetherAStandbyCatchesUp(t *testing.T) {
 			if err := region.Status(t.Context(), target.Observer, w.member("db4").nodeStatus(), &status); err != nil {
 				t.Fatal(err)
 			}
-			wantParts(t, strings.Join(status.Faults, "\n"), want)
+			wantParts(t, strings.Join(roletest.Faults(status), "\n"), want)
 		})
 	}
 }

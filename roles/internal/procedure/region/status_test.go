@@ -6,6 +6,7 @@ import (
 
 	"github.com/pgrun/pgrun/roles/internal/procedure/region"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/roletest"
 )
 
 func TestStatusOfALeader(t *testing.T) {
@@ -31,7 +32,7 @@ func TestStatusOfALeader(t *testing.T) {
 					if err := region.Status(t.Context(), target.Observer, w.member(host).nodeStatus(), &status); err != nil {
 						t.Fatal(err)
 					}
-					if got := strings.Join(status.Faults, "\n"); !strings.Contains(got, want) || want == "" && got != "" {
+					if got := strings.Join(roletest.Faults(status), "\n"); !strings.Contains(got, want) || want == "" && got != "" {
 						t.Errorf("%s has the faults %q, want %q", host, got, want)
 					}
 					if err := region.WarnOfSilence(t.Context(), target); err != nil {

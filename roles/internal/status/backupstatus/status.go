@@ -101,8 +101,8 @@ func mergeChecks(ctx context.Context, o *runner.Observer, checks []check) (statu
 		status.Facts, status.Records = append(status.Facts, result.Facts...), append(status.Records, result.Records...)
 		status.Notes = append(status.Notes, result.Notes...)
 		// Report only the cause: advice for other faults could destroy the only copy of the data.
-		if len(result.Causes) > 0 && check.minor {
-			status.Faults, status.Causes, status.Findings = nil, nil, nil
+		if check.minor && slices.ContainsFunc(result.Findings, isCause) {
+			status.Findings = nil
 			status.AddFindings(result.Findings...)
 			return status, nil
 		}
@@ -186,3 +186,5 @@ func backupFault(v *runner.View, code fault.Code, object string) runner.Finding 
 }
 
 func formatMinute(t time.Time) string { return t.UTC().Format("2006-01-02 15:04Z") }
+
+func isCause(f runner.Finding) bool { return f.Kind == runner.FaultCause }

@@ -1,0 +1,18 @@
+package roletest
+
+import "github.com/pgrun/pgrun/runner"
+
+// Faults returns the texts of the findings that are not of the kind runner.FaultCause.
+func Faults(s runner.Status) []string { return listTexts(s, false) }
+
+// Causes returns the texts of the findings of the kind runner.FaultCause.
+func Causes(s runner.Status) []string { return listTexts(s, true) }
+
+func listTexts(s runner.Status, isCause bool) (texts []string) {
+	for _, f := range s.Findings {
+		if (f.Kind == runner.FaultCause) == isCause {
+			texts = append(texts, f.Text)
+		}
+	}
+	return texts
+}
