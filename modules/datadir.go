@@ -110,7 +110,7 @@ func Unmounted(ctx context.Context, r Reader, dir string) (why string, err error
 // UnmountedInFstab is like [Unmounted], but reads /etc/fstab itself, because systemd sees a new line only after a
 // reload.
 func UnmountedInFstab(ctx context.Context, r Reader, dir string) (why string, err error) {
-	text, err := readOptional(ctx, r, "/etc/fstab", MaxFile)
+	text, err := ReadOptional(ctx, r, "/etc/fstab", MaxFile)
 	if err != nil {
 		return "", err
 	}

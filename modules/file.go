@@ -234,8 +234,8 @@ func Lookup(ctx context.Context, r Reader, name string) (*Stat, error) {
 	return stat, err
 }
 
-// readOptional is like ReadFile, but returns nil if the file does not exist.
-func readOptional(ctx context.Context, r Reader, name string, limit int64) ([]byte, error) {
+// ReadOptional is like Reader.ReadFile, but returns nil for a file that does not exist.
+func ReadOptional(ctx context.Context, r Reader, name string, limit int64) ([]byte, error) {
 	text, err := r.ReadFile(ctx, name, limit)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil

@@ -176,7 +176,7 @@ func (m Service) recordPath() string { return "/run/pgrun/units/" + UnitName(m.N
 // returns an empty one, and staleness is then judged by file timestamps.
 func (m Service) readRecord(ctx context.Context, r Reader) (unitRecord, error) {
 	var known unitRecord
-	text, err := readOptional(ctx, r, m.recordPath(), 0)
+	text, err := ReadOptional(ctx, r, m.recordPath(), 0)
 	if err != nil {
 		return known, err
 	}

@@ -58,9 +58,17 @@ func countHeld(a consult.Answer, names []string) (count int) {
 	return count
 }
 
-func isSameUpstream(a, b string) bool {
-	return modules.Upstream(a) == modules.Upstream(b) //nolint:staticcheck // package apt imports this one
+var upstreamPattern = regexp.MustCompile(`^(?:\d+:)?(\d+(?:\.\d+)*)`)
+
+// Upstream returns the upstream part of a package's version, or "" if that does not begin with a number.
+func Upstream(version string) string {
+	if found := upstreamPattern.FindStringSubmatch(version); found != nil {
+		return found[1]
+	}
+	return ""
 }
+
+func isSameUpstream(a, b string) bool { return Upstream(a) == Upstream(b) }
 
 // Choose returns a version for each package of which apt offers what a peer has.
 func (p Peers) Choose(ctx context.Context, r modules.Reader, names ...string) (map[string]string, error) {

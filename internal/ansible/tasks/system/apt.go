@@ -10,6 +10,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/apt"
 )
 
 type aptTask struct {
@@ -135,9 +136,9 @@ func (m *aptTask) runMaintenance(ctx context.Context, c *module.Call, r *aptResu
 	return nil
 }
 
-func (m *aptTask) newSession(c *module.Call) modules.AptSession {
+func (m *aptTask) newSession(c *module.Call) apt.Session {
 	wait := time.Duration(max(m.LockTimeout, 1)) * time.Second
-	return modules.AptSession{Env: c.Env, LockWait: wait, Policy: m.Policy}
+	return apt.Session{Env: c.Env, LockWait: wait, Policy: m.Policy}
 }
 
 // refreshCache updates the package lists if they are older than the task allows.

@@ -143,7 +143,7 @@ func Download(ctx context.Context, t *runner.Target) error {
 		// Bounded: it downloads packages, whatever the databases hold.
 		Summary: pending.Summarize(), Waits: true, Deadline: aptDeadline,
 		Apply: func(ctx context.Context, h modules.Host) error {
-			_, err := modules.AptSession{}.Run(ctx, h, upgradeArgs("--download-only")...)
+			_, err := apt.Session{}.Run(ctx, h, upgradeArgs("--download-only")...)
 			return err
 		},
 	}))
@@ -189,7 +189,7 @@ func (p Pending) Install(v *runner.View, reboot string) modules.Module {
 		if err := requestReboot(ctx, h, reboot); err != nil {
 			return err
 		}
-		_, err = modules.AptSession{Services: listServices(v.Host)}.Run(ctx, h,
+		_, err = apt.Session{Services: listServices(v.Host)}.Run(ctx, h,
 			upgradeArgs("-o", "Dpkg::Options::=--force-confdef", "-o", "Dpkg::Options::=--force-confold")...)
 		return err
 	}

@@ -1,4 +1,4 @@
-package modules
+package apt
 
 import (
 	"context"
@@ -11,14 +11,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/modules"
+
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules/internal/openpgp"
 )
 
-// AptRepository is a deb822 source with a signing key of a known fingerprint.
-//
-// Deprecated: Use apt.Repository.
-type AptRepository struct {
+// Repository is a deb822 source with a signing key of a known fingerprint.
+type Repository struct {
 	Name        string // file name in /etc/apt/sources.list.d, without .sources
 	URIs        []string
 	Suites      []string
@@ -30,11 +30,11 @@ type AptRepository struct {
 	Pin map[string]int // apt pin priority for this source, by package name glob
 }
 
-func (m AptRepository) String() string { return "apt repository " + m.Name }
+func (m Repository) String() string { return "apt repository " + m.Name }
 
 // Check returns a change if the repository's files in /etc/apt differ, or if its package lists have not been fetched
 // since those files were written. A signing key with the wrong fingerprint is an error.
-func (m AptRepository) Check(ctx context.Context, r Reader) (*Change, error) {
+func (m Repository) Check(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 	if err := m.checkValues(); err != nil {
 		return nil, err
 	}
@@ -52,7 +52,7 @@ func (m AptRepository) Check(ctx context.Context, r Reader) (*Change, error) {
 			}
 		}
 	}
-	fetched, err := readOptional(ctx, r, m.stampPath(), 0)
+	fetched, err := modules.ReadOptional(ctx, r, m.stampPath(), 0)
 	if err != nil {
 		return nil, err
 	}
@@ -62,18 +62,18 @@ func (m AptRepository) Check(ctx context.Context, r Reader) (*Change, error) {
 	if len(reasons) == 0 {
 		return nil, nil
 	}
-	label := VerbUpdate.Of(m.String())
+	label := modules.VerbUpdate.Of(m.String())
 	if len(fetched) == 0 && len(before) == 0 {
 		label.Verb = "add"
 	}
-	return &Change{
+	return &modules.Change{
 		Summary: strings.Join(reasons, ", "), Label: label, Before: before, After: after,
 		Deadline: 2*updateDeadline + lockWait + time.Minute,
 		Apply:    m.applyChanges,
 	}, nil
 }
 
-func (m AptRepository) applyChanges(ctx context.Context, h Host) error {
+func (m Repository) applyChanges(ctx context.Context, h modules.Host) error {
 	for _, file := range m.wantedFiles() {
 		change, err := file.Check(ctx, h)
 		if err != nil {
@@ -82,7 +82,7 @@ func (m AptRepository) applyChanges(ctx context.Context, h Host) error {
 		if change == nil {
 			continue
 		}
-		if err := MakeMissingDir(ctx, h, path.Dir(file.Path)); err != nil {
+		if err := modules.MakeMissingDir(ctx, h, path.Dir(file.Path)); err != nil {
 			return err
 		}
 		if err := change.Apply(ctx, h); err != nil {
@@ -99,7 +99,7 @@ func (m AptRepository) applyChanges(ctx context.Context, h Host) error {
 }
 
 // fetchLists fetches this repository's package lists.
-func (m AptRepository) fetchLists(ctx context.Context, h Host) error {
+func (m Repository) fetchLists(ctx context.Context, h modules.Host) error {
 	fresh, err := hasFreshLists(ctx, h, listsMaxAge, aptLists, aptStamp)
 	if err != nil {
 		return err
@@ -117,15 +117,15 @@ func (m AptRepository) fetchLists(ctx context.Context, h Host) error {
 	return context.Cause(ctx)
 }
 
-func (m AptRepository) sourcesPath() string { return "/etc/apt/sources.list.d/" + m.Name + ".sources" }
+func (m Repository) sourcesPath() string { return "/etc/apt/sources.list.d/" + m.Name + ".sources" }
 
-func (m AptRepository) stampPath() string { return "/var/lib/pgrun/apt/" + m.Name }
+func (m Repository) stampPath() string { return "/var/lib/pgrun/apt/" + m.Name }
 
-func (m AptRepository) keyPath() string { return "/etc/apt/keyrings/" + m.Name + ".asc" }
+func (m Repository) keyPath() string { return "/etc/apt/keyrings/" + m.Name + ".asc" }
 
 // keyText returns the signing key to install for apt. The key is re-encoded, so that apt sees only data that pgrun has
 // checked.
-func (m AptRepository) keyText() string {
+func (m Repository) keyText() string {
 	key, err := openpgp.Parse(m.Key)
 	if err != nil {
 		return "" // checkValues has already rejected the key
@@ -134,21 +134,21 @@ func (m AptRepository) keyText() string {
 }
 
 // wantedFiles returns the files in write order, so that apt never sees a source without its key.
-func (m AptRepository) wantedFiles() []File {
-	var list []File
-	mode := Root(0o644)
+func (m Repository) wantedFiles() []modules.File {
+	var list []modules.File
+	mode := modules.Root(0o644)
 	if !m.Trusted {
-		list = append(list, File{Path: m.keyPath(), Content: m.keyText(), Attributes: mode})
+		list = append(list, modules.File{Path: m.keyPath(), Content: m.keyText(), Attributes: mode})
 	}
 	// A leftover pin file could make apt prefer other versions.
-	pins := File{
+	pins := modules.File{
 		Path: "/etc/apt/preferences.d/" + m.Name + ".pref", Content: m.renderPins(),
 		Attributes: mode, Absent: len(m.Pin) == 0,
 	}
-	return append(list, pins, File{Path: m.sourcesPath(), Content: m.renderSources(), Attributes: mode})
+	return append(list, pins, modules.File{Path: m.sourcesPath(), Content: m.renderSources(), Attributes: mode})
 }
 
-func (m AptRepository) renderSources() string {
+func (m Repository) renderSources() string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "Types: deb\nURIs: %s\nSuites: %s\n", strings.Join(m.URIs, " "), strings.Join(m.Suites, " "))
 	if len(m.Components) > 0 {
@@ -163,7 +163,7 @@ func (m AptRepository) renderSources() string {
 }
 
 // renderPins returns the apt preferences file. Each pin selects an origin: the host name of one URI.
-func (m AptRepository) renderPins() string {
+func (m Repository) renderPins() string {
 	var stanzas []string
 	for _, uri := range m.URIs {
 		origin := ""
@@ -178,7 +178,7 @@ func (m AptRepository) renderPins() string {
 	return strings.Join(stanzas, "\n")
 }
 
-func (m AptRepository) digestFiles() string {
+func (m Repository) digestFiles() string {
 	sum := sha256.New()
 	for _, file := range m.wantedFiles() {
 		fmt.Fprintf(sum, "%s %d\n%s", file.Path, len(file.Content), file.Content)
@@ -190,7 +190,7 @@ var sourceWord = regexp.MustCompile(`^[!-~]+$`)
 
 // checkValues validates the repository's fields and signing key. It rejects values that could inject text into apt's
 // sources file.
-func (m AptRepository) checkValues() error {
+func (m Repository) checkValues() error {
 	if !plainName.MatchString(m.Name) {
 		return fmt.Errorf("%q is not a valid package source name", m.Name)
 	}
@@ -209,7 +209,7 @@ func (m AptRepository) checkValues() error {
 }
 
 // checkLocal rejects an unsigned repository unless it is a local directory.
-func (m AptRepository) checkLocal() error {
+func (m Repository) checkLocal() error {
 	for _, uri := range m.URIs {
 		if !strings.HasPrefix(uri, "file:/") && !strings.HasPrefix(uri, "copy:/") {
 			return fmt.Errorf("package source %s: %s is not a local directory (file:/...), so it needs a key", m.Name, uri)
@@ -218,20 +218,31 @@ func (m AptRepository) checkLocal() error {
 	return nil
 }
 
-func (m AptRepository) checkKey() error {
+func (m Repository) checkKey() error {
 	key, err := openpgp.Parse(m.Key)
 	if err != nil {
 		return fmt.Errorf("the key of package source %s: %w", m.Name, err)
 	}
 	if want := strings.ToUpper(strings.ReplaceAll(m.Fingerprint, " ", "")); key.Fingerprint != want {
-		return Hint(fmt.Errorf("the key of package source %s has the fingerprint %s, not %s", m.Name, key.Fingerprint, want),
+		return modules.Hint(fmt.Errorf("the key of package source %s has the fingerprint %s, not %s", m.Name, key.Fingerprint, want),
 			"download the key again from its owner, and verify the fingerprint through a separate channel; nothing was written")
 	}
 	return nil
 }
 
-// Fingerprints returns the fingerprints of the primary keys in an OpenPGP key file, armoured or binary, in uppercase
-// hex.
-//
-// Deprecated: Use apt.ParseSigningKey. A package source accepts only a file with a single key.
-func Fingerprints(key []byte) ([]string, error) { return openpgp.Fingerprints(key) }
+// SigningKey is one OpenPGP public key. It holds only packets that belong to the key.
+type SigningKey struct {
+	Fingerprint string // of the primary key, in uppercase hex
+	key         openpgp.Key
+}
+
+// ParseSigningKey parses an OpenPGP key file, armoured or binary, that contains exactly one public key. Always give apt
+// the result of Text rather than the original file. apt trusts every key in a file, and might find a key that pgrun's
+// parser does not see.
+func ParseSigningKey(file []byte) (SigningKey, error) {
+	key, err := openpgp.Parse(file)
+	return SigningKey{Fingerprint: key.Fingerprint, key: key}, err
+}
+
+// Text returns the key in minimal armoured form, which all parsers read the same way.
+func (k SigningKey) Text() string { return k.key.Text() }

@@ -1,4 +1,4 @@
-package modules
+package apt
 
 import (
 	"context"
@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/pgrun/pgrun/modules"
 )
 
 // Output of apt 3.0, with some lines omitted.
@@ -75,7 +77,7 @@ func (l *logOnly) ReadDir(context.Context, string) ([]string, error) { return ni
 func TestAptProgressIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var reported []string
-		ctx := WithStatus(t.Context(), func(status string) { reported = append(reported, status) })
+		ctx := modules.WithStatus(t.Context(), func(status string) { reported = append(reported, status) })
 		log := &logOnly{}
 		stop := reportProgress(ctx, log)
 		time.Sleep(1500 * time.Millisecond)

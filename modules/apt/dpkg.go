@@ -1,4 +1,4 @@
-package modules
+package apt
 
 import (
 	"bufio"
@@ -12,13 +12,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/pgrun/pgrun/modules"
 )
 
 const statusPath = "/var/lib/dpkg/status"
 
 // Package is a package in dpkg's status file.
-//
-// Deprecated: Use apt.Package.
 type Package struct {
 	Name      string
 	Arch      string
@@ -71,11 +71,9 @@ func (t packageTable) addPlainNames() packageTable {
 
 // InstalledPackages reads dpkg's status file, and the journal that an interrupted dpkg leaves. The map is keyed by both
 // "name" and "name:arch". Packages that are not fully installed are included.
-//
-// Deprecated: Use apt.InstalledPackages.
-func InstalledPackages(ctx context.Context, r Reader) (map[string]Package, error) {
+func InstalledPackages(ctx context.Context, r modules.Reader) (map[string]Package, error) {
 	table := packageTable{}
-	status, err := r.ReadFile(ctx, statusPath, 4*MaxFile)
+	status, err := r.ReadFile(ctx, statusPath, 4*modules.MaxFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return table, nil
 	}
@@ -88,7 +86,7 @@ func InstalledPackages(ctx context.Context, r Reader) (map[string]Package, error
 		return nil, err
 	}
 	for _, name := range journal {
-		text, err := readOptional(ctx, r, "/var/lib/dpkg/updates/"+name, MaxFile) // a running dpkg may have merged it
+		text, err := modules.ReadOptional(ctx, r, "/var/lib/dpkg/updates/"+name, modules.MaxFile) // a running dpkg may have merged it
 		if err != nil {
 			return nil, err
 		}
@@ -98,9 +96,7 @@ func InstalledPackages(ctx context.Context, r Reader) (map[string]Package, error
 }
 
 // InstalledVersion returns the version of a package, "" when it is not installed.
-//
-// Deprecated: Use apt.InstalledVersion.
-func InstalledVersion(ctx context.Context, r Reader, name string) (string, error) {
+func InstalledVersion(ctx context.Context, r modules.Reader, name string) (string, error) {
 	table, err := InstalledPackages(ctx, r)
 	if err != nil {
 		return "", err
@@ -112,7 +108,7 @@ func InstalledVersion(ctx context.Context, r Reader, name string) (string, error
 }
 
 // dpkgJournal lists the files of dpkg's journal, oldest first.
-func dpkgJournal(ctx context.Context, r Reader) ([]string, error) {
+func dpkgJournal(ctx context.Context, r modules.Reader) ([]string, error) {
 	names, err := r.ReadDir(ctx, "/var/lib/dpkg/updates")
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -157,10 +153,8 @@ func parseStatus(text []byte, into packageTable) {
 
 // Pristine reports whether a configuration file is unchanged since its package
 // installed it. It is false for a file that is not in the package.
-//
-// Deprecated: Use apt.Pristine.
-func Pristine(ctx context.Context, r Reader, name, path string) (bool, error) {
-	status, err := readOptional(ctx, r, statusPath, 4*MaxFile)
+func Pristine(ctx context.Context, r modules.Reader, name, path string) (bool, error) {
+	status, err := modules.ReadOptional(ctx, r, statusPath, 4*modules.MaxFile)
 	if err != nil {
 		return false, err
 	}
@@ -168,7 +162,7 @@ func Pristine(ctx context.Context, r Reader, name, path string) (bool, error) {
 	if shipped == "" {
 		return false, nil
 	}
-	text, err := r.ReadFile(ctx, path, MaxFile)
+	text, err := r.ReadFile(ctx, path, modules.MaxFile)
 	if err != nil {
 		return false, err
 	}
@@ -197,7 +191,7 @@ func conffileDigest(status []byte, name, path string) string {
 
 // repairDpkg finishes the work of an interrupted dpkg. It first reinstalls the packages that were being unpacked: apt
 // considers them installed, but dpkg refuses to configure them.
-func repairDpkg(ctx context.Context, h Host) error {
+func repairDpkg(ctx context.Context, h modules.Host) error {
 	journal, err := dpkgJournal(ctx, h)
 	if err != nil {
 		return err
@@ -231,7 +225,7 @@ func repairDpkg(ctx context.Context, h Host) error {
 	return nil
 }
 
-func reinstallDamaged(ctx context.Context, h Host, damaged []string, journal bool) error {
+func reinstallDamaged(ctx context.Context, h modules.Host, damaged []string, journal bool) error {
 	if len(damaged) == 0 {
 		return nil
 	}

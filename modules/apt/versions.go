@@ -1,19 +1,21 @@
-package modules
+package apt
 
 import (
 	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
+
+	"github.com/pgrun/pgrun/modules"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
+	"github.com/pgrun/pgrun/internal/packages/versions"
 )
 
 // Offer holds the installed and the candidate version of a package; "" means none.
-//
-// Deprecated: Use apt.Offer.
 type Offer struct{ Installed, Candidate string }
 
 // Upgradable reports whether the candidate differs from the installed version. The candidate can be older only if an
@@ -23,16 +25,14 @@ func (o Offer) Upgradable() bool {
 }
 
 // Offers queries apt for the installed and the candidate version of packages. Unknown packages are omitted.
-//
-// Deprecated: Use apt.Offers.
-func Offers(ctx context.Context, r Reader, names ...string) (map[string]Offer, error) {
+func Offers(ctx context.Context, r modules.Reader, names ...string) (map[string]Offer, error) {
 	if err := checkPackageNames(names); err != nil {
 		return nil, err
 	}
 	if c := bundle.From(ctx); c != nil && c.Unwritten != nil {
 		return predictOffers(ctx, r, c.Unwritten, names)
 	}
-	result, err := r.Query(ctx, Command{Argv: append([]string{"apt-cache", "policy"}, names...), Env: aptSourceEnv(ctx)})
+	result, err := r.Query(ctx, modules.Command{Argv: append([]string{"apt-cache", "policy"}, names...), Env: aptSourceEnv(ctx)})
 	if err != nil {
 		return nil, fmt.Errorf("querying apt for versions: %w", err)
 	}
@@ -62,12 +62,12 @@ func (m Packages) renderVersionPins() string {
 }
 
 // writeVersionPins writes the pins, if there are any, followed by the host's own.
-func (m Packages) writeVersionPins(ctx context.Context, h Host) error {
+func (m Packages) writeVersionPins(ctx context.Context, h modules.Host) error {
 	pins := m.renderVersionPins()
 	if pins == "" {
 		return nil
 	}
-	own, err := readOptional(ctx, h, "/etc/apt/preferences", MaxFile)
+	own, err := modules.ReadOptional(ctx, h, "/etc/apt/preferences", modules.MaxFile)
 	if err != nil {
 		return err
 	}
@@ -75,9 +75,7 @@ func (m Packages) writeVersionPins(ctx context.Context, h Host) error {
 }
 
 // Candidates returns the version of each package that apt would install. Packages without a candidate are omitted.
-//
-// Deprecated: Use apt.Candidates.
-func Candidates(ctx context.Context, r Reader, names ...string) (map[string]string, error) {
+func Candidates(ctx context.Context, r modules.Reader, names ...string) (map[string]string, error) {
 	offers, err := Offers(ctx, r, names...)
 	candidates := map[string]string{}
 	for name, offer := range offers {
@@ -91,9 +89,7 @@ func Candidates(ctx context.Context, r Reader, names ...string) (map[string]stri
 // UpstreamCandidates returns the upstream part of each candidate, so that hosts
 // with different releases of the distribution can be compared; "none" stands for
 // a package without a candidate.
-//
-// Deprecated: Use apt.UpstreamCandidates.
-func UpstreamCandidates(ctx context.Context, r Reader, names ...string) (map[string]string, error) {
+func UpstreamCandidates(ctx context.Context, r modules.Reader, names ...string) (map[string]string, error) {
 	offers, err := Offers(ctx, r, names...)
 	upstream := map[string]string{}
 	for _, name := range names {
@@ -125,22 +121,27 @@ func parsePolicy(text string) map[string]Offer {
 	return offers
 }
 
-var upstreamPattern = regexp.MustCompile(`^(?:\d+:)?(\d+(?:\.\d+)*)`)
-
 // Upstream returns the upstream part of a package's version, such as 17.11 for
 // 17.11-0+deb13u1, or "" when the version does not begin with a number.
-//
-// Deprecated: Use apt.Upstream.
-func Upstream(version string) string {
-	if found := upstreamPattern.FindStringSubmatch(version); found != nil {
-		return found[1]
+func Upstream(version string) string { return versions.Upstream(version) }
+
+// Older reports whether the upstream part of version is lower than the second argument, such as "1.5". It returns false
+// if version does not begin with a number.
+func Older(version, than string) bool {
+	upstream := Upstream(version)
+	return upstream != "" && slices.Compare(parseVersion(upstream), parseVersion(than)) < 0
+}
+
+func parseVersion(version string) []int {
+	var list []int
+	for part := range strings.SplitSeq(version, ".") {
+		n, _ := strconv.Atoi(part)
+		list = append(list, n)
 	}
-	return ""
+	return list
 }
 
 // FromTo describes an upgrade by the versions before and after it.
-//
-// Deprecated: Use apt.FromTo.
 func FromTo(before, after string) string {
 	if before == after {
 		return after + ", package renewed"
@@ -149,8 +150,6 @@ func FromTo(before, after string) string {
 }
 
 // VersionMatches reports whether a version matches the wanted pattern. A trailing * in the pattern is a wildcard.
-//
-// Deprecated: Use apt.VersionMatches.
 func VersionMatches(wanted, version string) bool {
 	if prefix, ok := strings.CutSuffix(wanted, "*"); ok {
 		return strings.HasPrefix(version, prefix)
@@ -159,8 +158,6 @@ func VersionMatches(wanted, version string) bool {
 }
 
 // ArchiveName returns the file name of a package in apt's cache.
-//
-// Deprecated: Use apt.ArchiveName.
 func ArchiveName(name, version, arch string) string {
 	return name + "_" + strings.ReplaceAll(version, ":", "%3a") + "_" + arch + ".deb"
 }

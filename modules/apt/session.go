@@ -1,4 +1,4 @@
-package modules
+package apt
 
 import (
 	"cmp"
@@ -12,11 +12,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/modules"
+
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 )
-
-// The files apt*.go implement package apt. They live here because release 0.1.0 exported their names from this package,
-// which cannot import apt.
 
 const (
 	aptUnit     = "pgrun-apt.service"
@@ -31,14 +30,14 @@ const (
 
 // aptRun runs apt or dpkg in a transient systemd unit, so that dpkg keeps running if pgrun or its SSH session ends. If
 // the command fails, the error includes the last lines of its output.
-func aptRun(ctx context.Context, h Host, argv []string, unitOptions ...string) error {
+func aptRun(ctx context.Context, h modules.Host, argv []string, unitOptions ...string) error {
 	if c := bundle.From(ctx); c != nil && argv[0] == "apt-get" {
 		if err := fetchFromBundle(ctx, h, c, argv); err != nil {
 			return err
 		}
 	}
 	// If pgrun is interrupted, its next run waits for this unit to finish.
-	if err := MakeMissingDir(ctx, h, path.Dir(aptLog)); err != nil {
+	if err := modules.MakeMissingDir(ctx, h, path.Dir(aptLog)); err != nil {
 		return err
 	}
 	if err := h.Remove(ctx, aptLog); err != nil {
@@ -53,15 +52,15 @@ func aptRun(ctx context.Context, h Host, argv []string, unitOptions ...string) e
 	}
 	wrapped = append(wrapped, unitOptions...)
 	stop := reportProgress(ctx, h)
-	_, err := h.Exec(ctx, Command{Argv: append(append(wrapped, "--"), argv...), Deadline: packagesDeadline})
+	_, err := h.Exec(ctx, modules.Command{Argv: append(append(wrapped, "--"), argv...), Deadline: packagesDeadline})
 	stop()
-	var exit *ExitError
+	var exit *modules.ExitError
 	if !errors.As(err, &exit) {
 		return err
 	}
-	failed := &ExitError{Argv: argv, Code: exit.Code, Stderr: exit.Stderr}
-	if text, readErr := h.ReadFile(ctx, aptLog, MaxFile); readErr == nil && len(text) > 0 {
-		failed.Stderr = LastLines(string(text), 20)
+	failed := &modules.ExitError{Argv: argv, Code: exit.Code, Stderr: exit.Stderr}
+	if text, readErr := h.ReadFile(ctx, aptLog, modules.MaxFile); readErr == nil && len(text) > 0 {
+		failed.Stderr = modules.LastLines(string(text), 20)
 	}
 	return aptHint(failed)
 }
@@ -76,7 +75,7 @@ func aptEnvironment() []string {
 }
 
 // aptHint adds a hint to the most common apt failures.
-func aptHint(err *ExitError) error {
+func aptHint(err *modules.ExitError) error {
 	for _, known := range []struct{ sign, hint string }{
 		{"remove is disabled", "the installation would remove other packages: list them with apt-get -s install, and " +
 			"remove them yourself if that is intended"},
@@ -114,14 +113,14 @@ func aptHint(err *ExitError) error {
 		{lockTaken, "another package manager is running: wait for it, or stop it"},
 	} {
 		if strings.Contains(err.Stderr, known.sign) {
-			return Hint(err, "%s", known.hint)
+			return modules.Hint(err, "%s", known.hint)
 		}
 	}
-	return Hint(err, "the full output is in %s on the host", aptLog)
+	return modules.Hint(err, "the full output is in %s on the host", aptLog)
 }
 
 // updateLists fetches all package lists.
-func updateLists(ctx context.Context, h Host, env ...string) error {
+func updateLists(ctx context.Context, h modules.Host, env ...string) error {
 	if c := bundle.From(ctx); c != nil {
 		return updateBundleIndex(ctx, h, c)
 	}
@@ -133,16 +132,16 @@ func updateLists(ctx context.Context, h Host, env ...string) error {
 
 // aptUpdate runs apt-get update, waiting if another process has locked the package lists. A list that cannot be fetched
 // is an error, not just a warning.
-func aptUpdate(ctx context.Context, h Host, env []string, options ...string) error {
+func aptUpdate(ctx context.Context, h modules.Host, env []string, options ...string) error {
 	argv := append([]string{
 		"apt-get", "update", "-q", "-o", "Acquire::Retries=2", "-o", "APT::Update::Error-Mode=any",
 	}, options...)
 	run := func() error {
-		_, err := h.Exec(ctx, Command{Argv: argv, Env: slices.Concat(env, aptEnvironment()), Deadline: updateDeadline})
+		_, err := h.Exec(ctx, modules.Command{Argv: argv, Env: slices.Concat(env, aptEnvironment()), Deadline: updateDeadline})
 		return err
 	}
 	err := run()
-	var exit *ExitError
+	var exit *modules.ExitError
 	if errors.As(err, &exit) && strings.Contains(exit.Stderr, lockTaken) {
 		if err := awaitApt(ctx, h, lockWait); err != nil {
 			return err
@@ -157,7 +156,7 @@ func aptUpdate(ctx context.Context, h Host, env []string, options ...string) err
 
 // hasFreshLists reports whether apt's package lists exist and are recent. They are recent if any of the files named in
 // stamps is younger than age.
-func hasFreshLists(ctx context.Context, r Reader, age time.Duration, stamps ...string) (bool, error) {
+func hasFreshLists(ctx context.Context, r modules.Reader, age time.Duration, stamps ...string) (bool, error) {
 	if c := bundle.From(ctx); c != nil {
 		return hasBundleIndex(ctx, r, c)
 	}
@@ -169,7 +168,7 @@ func hasFreshLists(ctx context.Context, r Reader, age time.Duration, stamps ...s
 		return strings.HasSuffix(name, "Release") || strings.Contains(name, "_Packages")
 	})
 	for _, stamp := range stamps {
-		stat, err := Lookup(ctx, r, stamp)
+		stat, err := modules.Lookup(ctx, r, stamp)
 		if err != nil {
 			return false, err
 		}
@@ -180,50 +179,48 @@ func hasFreshLists(ctx context.Context, r Reader, age time.Duration, stamps ...s
 	return false, nil
 }
 
-// PackageLists refreshes apt's package lists when they are older than MaxAge. Actions need fresh lists to find the
+// Lists refreshes apt's package lists when they are older than MaxAge. Actions need fresh lists to find the
 // newest version. A refresh does not count as a change, so an upgrade with nothing to do reports no changes.
-//
-// Deprecated: Use apt.Lists.
-type PackageLists struct {
+type Lists struct {
 	MaxAge time.Duration // 0 is 24 hours
 }
 
-func (m PackageLists) String() string { return "package lists" }
+func (m Lists) String() string { return "package lists" }
 
 // Check returns a change if the package lists are missing or too old. Their age counts from pgrun's last successful
 // apt-get update, because an incomplete update also changes their modification times.
-func (m PackageLists) Check(ctx context.Context, r Reader) (*Change, error) {
+func (m Lists) Check(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 	// Bounded: package lists do not grow with the database.
 	age := cmp.Or(m.MaxAge, listsMaxAge)
 	fresh, err := hasFreshLists(ctx, r, age, aptStamp)
 	if err != nil || fresh {
 		return nil, err
 	}
-	return &Change{
+	return &modules.Change{
 		Summary:  fmt.Sprintf("missing, or older than %s", age),
-		Label:    Verb("fetch").Of("package lists"),
+		Label:    modules.Verb("fetch").Of("package lists"),
 		Deadline: updateDeadline + lockWait + time.Minute,
 		Waits:    true,
-		Apply:    AptSession{}.Update,
+		Apply:    Session{}.Update,
 	}, nil
 }
 
 const aptEnvFile = "/run/pgrun/apt.env"
 
-// AptSession runs apt-get with the caller's arguments and the same precautions as Packages: it waits for other package
+// Session runs apt-get with the caller's arguments and the same precautions as Packages: it waits for other package
 // managers, repairs an interrupted dpkg first, and keeps dpkg running if the worker ends. Unlike Packages, it allows
 // services to start.
-type AptSession struct {
+type Session struct {
 	Env      []string      // NAME=value, such as a proxy
 	LockWait time.Duration // how long to wait for another package manager; 0 is 5 minutes
 	Policy   *int          // exit code of a temporary policy-rc.d; nil keeps the host's policy
 	Services []string      // without Policy: services that packages must not start, stop or restart
 }
 
-func (s AptSession) lockWait() time.Duration { return Packages{LockWait: s.LockWait}.lockWait() }
+func (s Session) lockWait() time.Duration { return Packages{LockWait: s.LockWait}.lockWait() }
 
 // Update fetches the package lists.
-func (s AptSession) Update(ctx context.Context, h Host) error {
+func (s Session) Update(ctx context.Context, h modules.Host) error {
 	if err := awaitApt(ctx, h, s.lockWait()); err != nil {
 		return err
 	}
@@ -231,9 +228,9 @@ func (s AptSession) Update(ctx context.Context, h Host) error {
 }
 
 // Simulate returns what Run would print, and changes nothing.
-func (s AptSession) Simulate(ctx context.Context, h Host, args ...string) (string, error) {
+func (s Session) Simulate(ctx context.Context, h modules.Host, args ...string) (string, error) {
 	argv := append([]string{"apt-get", "--simulate", "-y", "-q"}, args...)
-	result, err := h.Exec(ctx, Command{Argv: argv, Env: s.fullEnvironment(), Deadline: updateDeadline})
+	result, err := h.Exec(ctx, modules.Command{Argv: argv, Env: s.fullEnvironment(), Deadline: updateDeadline})
 	if err != nil {
 		return "", err
 	}
@@ -241,7 +238,7 @@ func (s AptSession) Simulate(ctx context.Context, h Host, args ...string) (strin
 }
 
 // Run runs apt-get and returns its combined stdout and stderr.
-func (s AptSession) Run(ctx context.Context, h Host, args ...string) (string, error) {
+func (s Session) Run(ctx context.Context, h modules.Host, args ...string) (string, error) {
 	ctx = bundle.With(ctx, nil) // the caller's arguments are meant for the host's own sources
 	if err := prepareApt(ctx, h, s.lockWait()); err != nil {
 		return "", err
@@ -266,18 +263,18 @@ func (s AptSession) Run(ctx context.Context, h Host, args ...string) (string, er
 	if err != nil {
 		return "", err
 	}
-	printed, err := h.ReadFile(ctx, aptLog, MaxFile)
+	printed, err := h.ReadFile(ctx, aptLog, modules.MaxFile)
 	return string(printed), err
 }
 
 // fullEnvironment returns the caller's environment variables followed by pgrun's. pgrun's take precedence, because
 // apt's output must be in English.
-func (s AptSession) fullEnvironment() []string {
+func (s Session) fullEnvironment() []string {
 	return slices.Concat(s.Env, aptEnvironment(), []string{"LC_ALL=C.UTF-8", "DEBIAN_PRIORITY=critical"})
 }
 
 // writeEnvironment writes the environment variables to a file, to keep a proxy password out of systemd-run's arguments.
-func (s AptSession) writeEnvironment(ctx context.Context, h Host) error {
+func (s Session) writeEnvironment(ctx context.Context, h modules.Host) error {
 	quote := strings.NewReplacer(`\`, `\\`, `"`, `\"`)
 	var text []byte
 	for _, variable := range s.fullEnvironment() {
@@ -288,7 +285,7 @@ func (s AptSession) writeEnvironment(ctx context.Context, h Host) error {
 }
 
 // prepareApt waits for other package managers and cleans up after an interrupted one.
-func prepareApt(ctx context.Context, h Host, timeout time.Duration) error {
+func prepareApt(ctx context.Context, h modules.Host, timeout time.Duration) error {
 	if err := awaitApt(ctx, h, timeout); err != nil {
 		return err
 	}
@@ -296,4 +293,12 @@ func prepareApt(ctx context.Context, h Host, timeout time.Duration) error {
 		return err
 	}
 	return repairDpkg(ctx, h)
+}
+
+// writeRoot writes a file owned by root, creating its directory if needed.
+func writeRoot(ctx context.Context, h modules.Host, name string, data []byte, mode fs.FileMode) error {
+	if err := modules.MakeMissingDir(ctx, h, path.Dir(name)); err != nil {
+		return err
+	}
+	return h.WriteFile(ctx, modules.Content{Path: name, Data: data, Attributes: modules.Root(mode)})
 }

@@ -1,4 +1,4 @@
-package modules
+package apt
 
 import (
 	"context"
@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"strings"
 	"time"
+
+	"github.com/pgrun/pgrun/modules"
 )
 
 // During an installation, a policy-rc.d script keeps the packages' services from starting, because postgresql and etcd
@@ -38,7 +40,7 @@ func policyText(services []string) string {
 
 // withPolicy calls run with the given policy-rc.d script installed. If apt is still running after a timeout or an
 // interruption, the script stays in place until the next pgrun run removes it.
-func withPolicy(ctx context.Context, h Host, policy string, run func() error) error {
+func withPolicy(ctx context.Context, h modules.Host, policy string, run func() error) error {
 	err := installPolicy(ctx, h, policy)
 	if err == nil {
 		err = run()
@@ -57,29 +59,29 @@ func withPolicy(ctx context.Context, h Host, policy string, run func() error) er
 
 // hasLeftoverPolicy reports whether an interrupted run failed to remove pgrun's policy-rc.d or to restore the
 // administrator's.
-func hasLeftoverPolicy(ctx context.Context, r Reader) (bool, error) {
+func hasLeftoverPolicy(ctx context.Context, r modules.Reader) (bool, error) {
 	ours, err := isOwnPolicy(ctx, r)
 	if err != nil || ours {
 		return ours, err
 	}
-	aside, err := Lookup(ctx, r, policyAside)
+	aside, err := modules.Lookup(ctx, r, policyAside)
 	return aside != nil, err
 }
 
-func isOwnPolicy(ctx context.Context, r Reader) (bool, error) {
-	text, err := readOptional(ctx, r, policyPath, 0)
+func isOwnPolicy(ctx context.Context, r modules.Reader) (bool, error) {
+	text, err := modules.ReadOptional(ctx, r, policyPath, 0)
 	return strings.Contains(string(text), policyMark), err
 }
 
-func installPolicy(ctx context.Context, h Host, policy string) error {
+func installPolicy(ctx context.Context, h modules.Host, policy string) error {
 	if err := movePolicyAside(ctx, h); err != nil {
 		return err
 	}
-	return h.WriteFile(ctx, Content{Path: policyPath, Data: []byte(policy), Attributes: Root(0o755)})
+	return h.WriteFile(ctx, modules.Content{Path: policyPath, Data: []byte(policy), Attributes: modules.Root(0o755)})
 }
 
-func movePolicyAside(ctx context.Context, h Host) error {
-	stat, err := Lookup(ctx, h, policyPath)
+func movePolicyAside(ctx context.Context, h modules.Host) error {
+	stat, err := modules.Lookup(ctx, h, policyPath)
 	if err != nil || stat == nil {
 		return err
 	}
@@ -93,22 +95,22 @@ func movePolicyAside(ctx context.Context, h Host) error {
 	if err != nil || strings.Contains(string(theirs), policyMark) {
 		return err
 	}
-	attributes := Attributes{Owner: stat.Owner, Group: stat.Group, Mode: stat.Mode}
-	return h.WriteFile(ctx, Content{Path: policyAside, Data: theirs, Attributes: attributes})
+	attributes := modules.Attributes{Owner: stat.Owner, Group: stat.Group, Mode: stat.Mode}
+	return h.WriteFile(ctx, modules.Content{Path: policyAside, Data: theirs, Attributes: attributes})
 }
 
 // dropPolicy removes pgrun's policy-rc.d and restores the administrator's original, if one was saved. It also works
 // after an interrupted run.
-func dropPolicy(ctx context.Context, h Host) error {
+func dropPolicy(ctx context.Context, h modules.Host) error {
 	ours, err := isOwnPolicy(ctx, h)
 	if err != nil {
 		return err
 	}
-	there, err := Lookup(ctx, h, policyPath)
+	there, err := modules.Lookup(ctx, h, policyPath)
 	if err != nil {
 		return err
 	}
-	aside, err := Lookup(ctx, h, policyAside)
+	aside, err := modules.Lookup(ctx, h, policyAside)
 	switch {
 	case err != nil:
 		return err
@@ -126,7 +128,7 @@ func dropPolicy(ctx context.Context, h Host) error {
 	return h.Remove(ctx, policyAside)
 }
 
-func restorePolicy(ctx context.Context, h Host, aside *Stat) error {
+func restorePolicy(ctx context.Context, h modules.Host, aside *modules.Stat) error {
 	if aside.Mode&fs.ModeSymlink != 0 {
 		return h.Link(ctx, policyPath, aside.Target)
 	}
@@ -134,6 +136,6 @@ func restorePolicy(ctx context.Context, h Host, aside *Stat) error {
 	if err != nil {
 		return err
 	}
-	attributes := Attributes{Owner: aside.Owner, Group: aside.Group, Mode: aside.Mode}
-	return h.WriteFile(ctx, Content{Path: policyPath, Data: theirs, Attributes: attributes})
+	attributes := modules.Attributes{Owner: aside.Owner, Group: aside.Group, Mode: aside.Mode}
+	return h.WriteFile(ctx, modules.Content{Path: policyPath, Data: theirs, Attributes: attributes})
 }

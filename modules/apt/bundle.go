@@ -1,9 +1,11 @@
-package modules
+package apt
 
 import (
 	"context"
 	"errors"
 	"slices"
+
+	"github.com/pgrun/pgrun/modules"
 
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 )
@@ -20,16 +22,16 @@ func aptSourceEnv(ctx context.Context) []string {
 }
 
 // hasBundleIndex reports whether the host has the index of the run's bundle.
-func hasBundleIndex(ctx context.Context, r Reader, c *bundle.Client) (bool, error) {
-	config, err := readOptional(ctx, r, bundle.HostConfig, 0)
+func hasBundleIndex(ctx context.Context, r modules.Reader, c *bundle.Client) (bool, error) {
+	config, err := modules.ReadOptional(ctx, r, bundle.HostConfig, 0)
 	if err != nil {
 		return false, err
 	}
-	index, err := readOptional(ctx, r, bundle.HostIndex, bundle.MaxIndex)
+	index, err := modules.ReadOptional(ctx, r, bundle.HostIndex, bundle.MaxIndex)
 	return c.IsCurrent(config, index), err
 }
 
-func updateBundleIndex(ctx context.Context, h Host, c *bundle.Client) error {
+func updateBundleIndex(ctx context.Context, h modules.Host, c *bundle.Client) error {
 	index, err := c.FetchIndex(ctx)
 	if err != nil {
 		return err
@@ -42,7 +44,7 @@ func updateBundleIndex(ctx context.Context, h Host, c *bundle.Client) error {
 
 // predictOffers returns what apt will offer once it has the index: the highest version. Without it, --check and
 // --max-outage would miss the restarts of every upgrade from a bundle.
-func predictOffers(ctx context.Context, r Reader, index bundle.Index, names []string) (map[string]Offer, error) {
+func predictOffers(ctx context.Context, r modules.Reader, index bundle.Index, names []string) (map[string]Offer, error) {
 	installed, err := InstalledPackages(ctx, r)
 	if err != nil {
 		return nil, err
@@ -58,8 +60,8 @@ func predictOffers(ctx context.Context, r Reader, index bundle.Index, names []st
 		if !slices.Contains(names, p.Name) || offer.Candidate == p.Version {
 			continue
 		}
-		_, err := r.Query(ctx, Command{Argv: []string{"dpkg", "--compare-versions", p.Version, "gt", offer.Candidate}})
-		if exit, isExit := errors.AsType[*ExitError](err); isExit && exit.Code == 1 {
+		_, err := r.Query(ctx, modules.Command{Argv: []string{"dpkg", "--compare-versions", p.Version, "gt", offer.Candidate}})
+		if exit, isExit := errors.AsType[*modules.ExitError](err); isExit && exit.Code == 1 {
 			continue
 		}
 		if err != nil {
@@ -71,12 +73,12 @@ func predictOffers(ctx context.Context, r Reader, index bundle.Index, names []st
 }
 
 // fetchFromBundle puts the files that an apt-get command will install into apt's cache.
-func fetchFromBundle(ctx context.Context, h Host, c *bundle.Client, argv []string) error {
-	result, err := h.Exec(ctx, Command{
+func fetchFromBundle(ctx context.Context, h modules.Host, c *bundle.Client, argv []string) error {
+	result, err := h.Exec(ctx, modules.Command{
 		Argv: slices.Insert(slices.Clone(argv), 2, "--simulate"), Env: append(aptSourceEnv(ctx), "LC_ALL=C"),
 	})
 	if err != nil {
-		return Hint(err, "%s", c.ExplainMisfit())
+		return modules.Hint(err, "%s", c.ExplainMisfit())
 	}
 	text, err := h.ReadFile(ctx, bundle.HostIndex, bundle.MaxIndex)
 	if err != nil {
@@ -87,5 +89,5 @@ func fetchFromBundle(ctx context.Context, h Host, c *bundle.Client, argv []strin
 		return err
 	}
 	files := index.Select(bundle.ParseSimulation(string(result.Stdout)))
-	return c.FetchFiles(ctx, bundle.AptCache, files, func(percent int64) { Status(ctx, "%d %% received", percent) })
+	return c.FetchFiles(ctx, bundle.AptCache, files, func(percent int64) { modules.Status(ctx, "%d %% received", percent) })
 }

@@ -1,4 +1,4 @@
-package modules
+package apt
 
 import (
 	"cmp"
@@ -10,17 +10,18 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/modules"
+
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
 // Packages installs Debian packages. The installation never prompts, removes other packages, or starts the services
 // listed in Services.
-//
-// Deprecated: Use apt.Packages.
 type Packages struct {
 	Names []string
 	// Versions maps names to the wanted versions, in dpkg's format; a trailing * is a wildcard. A package without an entry
-	// stays at its installed version.
+	// stays at its installed version. If it is missing and Hold is set, it gets the version that the cluster's other
+	// hosts have on hold, where apt offers that.
 	Versions map[string]string
 	Hold     bool              // put the packages on hold, so that only pgrun upgrades them
 	Latest   bool              // upgrade to the candidate version
@@ -39,6 +40,8 @@ const (
 )
 
 var (
+	// plainName matches a service or file name that needs no quoting and is neither a path nor an option.
+	plainName      = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)
 	packageName    = regexp.MustCompile(`^[a-z0-9][a-z0-9+.-]+(:[a-z0-9-]+)?$`)
 	packageVersion = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.+:~-]*\*?$`)
 )
@@ -86,8 +89,7 @@ func (p *packagePlan) listReasons() []string {
 	return p.collectField(func(l packageDiff) string { return l.reason })
 }
 
-// Check compares the wanted packages with dpkg's status file. It queries apt only if m.Latest or m.Fetch is set.
-func (m Packages) Check(ctx context.Context, r Reader) (*Change, error) {
+func (m Packages) planChange(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 	if err := m.checkValues(); err != nil {
 		return nil, err
 	}
@@ -105,7 +107,7 @@ func (m Packages) Check(ctx context.Context, r Reader) (*Change, error) {
 	if len(plan.diffs) == 0 {
 		return nil, nil
 	}
-	change := &Change{
+	change := &modules.Change{
 		Summary:  strings.Join(plan.listReasons(), ", "),
 		Label:    m.labelPlan(plan),
 		Before:   asLines(plan.collectField(func(l packageDiff) string { return l.before })),
@@ -130,15 +132,15 @@ func (m Packages) labelPlan(plan *packagePlan) Label {
 	})
 	switch list := strings.Join(names, ", "); {
 	case list == "" && len(plan.hold) > 0:
-		return Verb("put").Of(strings.Join(plan.hold, ", ") + " on hold")
+		return modules.Verb("put").Of(strings.Join(plan.hold, ", ") + " on hold")
 	case list == "":
-		return VerbRemove.Of("file " + policyPath).Because("an interrupted run left it behind")
+		return modules.VerbRemove.Of("file " + policyPath).Because("an interrupted run left it behind")
 	case m.Fetch:
-		return Verb("download").Of(list)
+		return modules.Verb("download").Of(list)
 	case slices.ContainsFunc(plan.diffs, packageDiff.isNew):
-		return VerbInstall.Of(list)
+		return modules.VerbInstall.Of(list)
 	default:
-		return Verb("upgrade").Of(list)
+		return modules.Verb("upgrade").Of(list)
 	}
 }
 
@@ -181,7 +183,7 @@ func checkPackageNames(names []string) error {
 	return nil
 }
 
-func (m Packages) buildPlan(ctx context.Context, r Reader) (*packagePlan, error) {
+func (m Packages) buildPlan(ctx context.Context, r modules.Reader) (*packagePlan, error) {
 	installed, err := InstalledPackages(ctx, r)
 	if err != nil {
 		return nil, err
@@ -246,7 +248,7 @@ func (m Packages) addDiff(p *packagePlan, name, wanted string, have Package, can
 }
 
 // dropFetched removes the packages that are already in apt's cache from the list of packages to download.
-func (p *packagePlan) dropFetched(ctx context.Context, r Reader, candidates map[string]string) error {
+func (p *packagePlan) dropFetched(ctx context.Context, r modules.Reader, candidates map[string]string) error {
 	files, err := r.ReadDir(ctx, "/var/cache/apt/archives")
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -281,10 +283,10 @@ func isFetched(files []string, name, version string) bool {
 
 // predictStatus returns dpkg's status file with the new packages added, so that check mode lists each package once even
 // if several roles require it. The version is omitted if apt chooses it.
-func (p *packagePlan) predictStatus(ctx context.Context, r Reader) (Foreseen, error) {
-	status, err := readOptional(ctx, r, statusPath, 4*MaxFile)
+func (p *packagePlan) predictStatus(ctx context.Context, r modules.Reader) (modules.Foreseen, error) {
+	status, err := modules.ReadOptional(ctx, r, statusPath, 4*modules.MaxFile)
 	if err != nil {
-		return Foreseen{}, err
+		return modules.Foreseen{}, err
 	}
 	text := strings.Builder{}
 	text.Write(status)
@@ -301,5 +303,5 @@ func (p *packagePlan) predictStatus(ctx context.Context, r Reader) (Foreseen, er
 		fmt.Fprintf(&text, "\nPackage: %s\nStatus: %s ok installed\nVersion: %s\n", name, selection,
 			strings.TrimSuffix(version, "*"))
 	}
-	return Foreseen{Files: map[string]Content{statusPath: {Path: statusPath, Data: []byte(text.String())}}}, nil
+	return modules.Foreseen{Files: map[string]modules.Content{statusPath: {Path: statusPath, Data: []byte(text.String())}}}, nil
 }

@@ -1,4 +1,4 @@
-package modules
+package apt
 
 import (
 	"context"
@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/pgrun/pgrun/modules"
 )
 
 // aptLocks returns the lock files of apt and dpkg. They are locked with fcntl, so
@@ -21,7 +23,7 @@ func aptLocks() []string {
 }
 
 // awaitApt waits until no other package manager is running, including an apt started by an earlier run.
-func awaitApt(ctx context.Context, h Host, timeout time.Duration) error {
+func awaitApt(ctx context.Context, h modules.Host, timeout time.Duration) error {
 	waiting, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	holder := "unknown"
@@ -35,13 +37,13 @@ func awaitApt(ctx context.Context, h Host, timeout time.Duration) error {
 			return nil
 		default:
 			holder = now
-			Status(ctx, "%s; waiting up to %s", holder, timeout)
+			modules.Status(ctx, "%s; waiting up to %s", holder, timeout)
 		}
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-waiting.Done():
-			return Hint(fmt.Errorf("another package manager is still running after %s: %s", timeout, holder),
+			return modules.Hint(fmt.Errorf("another package manager is still running after %s: %s", timeout, holder),
 				"wait for it to finish, or find out what blocks it: systemctl status %s; ps -p <pid>", aptUnit)
 		case <-time.After(time.Second):
 		}
@@ -49,7 +51,7 @@ func awaitApt(ctx context.Context, h Host, timeout time.Duration) error {
 }
 
 // aptHolder describes the process that holds one of the locks, or returns "" if there is none.
-func aptHolder(ctx context.Context, r Reader) (string, error) {
+func aptHolder(ctx context.Context, r modules.Reader) (string, error) {
 	for _, pid := range writeLockHolders(ctx, r) {
 		lock, err := findOpenLock(ctx, r, pid)
 		if err != nil {
@@ -70,8 +72,8 @@ func aptHolder(ctx context.Context, r Reader) (string, error) {
 }
 
 // writeLockHolders lists the processes that hold a POSIX write lock.
-func writeLockHolders(ctx context.Context, r Reader) []int {
-	text, err := r.ReadFile(ctx, "/proc/locks", MaxFile)
+func writeLockHolders(ctx context.Context, r modules.Reader) []int {
+	text, err := r.ReadFile(ctx, "/proc/locks", modules.MaxFile)
 	if err != nil {
 		return nil // apt itself waits for its locks
 	}
@@ -89,7 +91,7 @@ func writeLockHolders(ctx context.Context, r Reader) []int {
 }
 
 // findOpenLock returns the apt lock file that a process has open, or "" if it has none or has exited.
-func findOpenLock(ctx context.Context, r Reader, pid int) (string, error) {
+func findOpenLock(ctx context.Context, r modules.Reader, pid int) (string, error) {
 	dir := fmt.Sprintf("/proc/%d/fd", pid)
 	names, err := r.ReadDir(ctx, dir)
 	if err != nil {
@@ -110,7 +112,7 @@ func findOpenLock(ctx context.Context, r Reader, pid int) (string, error) {
 	return "", nil
 }
 
-func commandOf(ctx context.Context, r Reader, pid int) string {
+func commandOf(ctx context.Context, r modules.Reader, pid int) string {
 	text, err := r.ReadFile(ctx, fmt.Sprintf("/proc/%d/cmdline", pid), 0)
 	if err != nil || len(text) == 0 {
 		return "ended"

@@ -1,13 +1,11 @@
-//nolint:staticcheck // tests deprecated names
 package apt_test
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/modules/moduletest"
 )
@@ -15,7 +13,7 @@ import (
 func TestPackagesHonourLockWait(t *testing.T) {
 	h := fake.New()
 	h.Offer(fake.Package{Name: "jq", Version: "1.7"})
-	moduletest.Conform(t, h, modules.Packages{Names: []string{"jq"}, LockWait: 7 * time.Second}, h.Log)
+	moduletest.Conform(t, h, apt.Packages{Names: []string{"jq"}, LockWait: 7 * time.Second}, h.Log)
 	if !strings.Contains(h.Log(), "DPkg::Lock::Timeout=7 ") {
 		t.Errorf("log:\n%s", h.Log())
 	}
@@ -23,7 +21,7 @@ func TestPackagesHonourLockWait(t *testing.T) {
 
 func TestARepositoryPinsAndUnpins(t *testing.T) {
 	const path = "/etc/apt/preferences.d/pgdg.pref"
-	h, source := fake.New(), modules.AptRepository(testRepository())
+	h, source := fake.New(), testRepository()
 	source.Pin = map[string]int{"postgresql*": 700}
 	moduletest.Conform(t, h, source, h.Log)
 	want := "Package: postgresql*\nPin: origin \"apt.postgresql.org\"\nPin-Priority: 700\n"
@@ -38,20 +36,5 @@ func TestARepositoryPinsAndUnpins(t *testing.T) {
 	source.Pin = map[string]int{"x\nPin: release *": 1}
 	if _, err := source.Check(t.Context(), h); err == nil {
 		t.Error("a glob may add a field")
-	}
-}
-
-func TestFingerprintsOfAllKeysInAFile(t *testing.T) {
-	got, err := modules.Fingerprints(slices.Concat(key, key))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if one := strings.ReplaceAll(fingerprint, " ", ""); !slices.Equal(got, []string{one, one}) {
-		t.Errorf("%q", got)
-	}
-	for _, file := range []string{"", "no key", string(key) + "more"} {
-		if _, err := modules.Fingerprints([]byte(file)); err == nil {
-			t.Errorf("%.20q has fingerprints", file)
-		}
 	}
 }

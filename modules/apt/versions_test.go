@@ -1,4 +1,4 @@
-package modules
+package apt
 
 import "testing"
 
