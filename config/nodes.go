@@ -95,11 +95,6 @@ func stepIndex(n *yaml.Node, path string) (next *yaml.Node, rest string) {
 	return n.Content[i], rest
 }
 
-// Merge merges two nodes, like Merger.Merge.
-//
-// Deprecated: Use a Merger, which merges the same two nodes only once.
-func Merge(under, over *yaml.Node) *yaml.Node { return Merger{}.Merge(under, over) }
-
 // Merger merges nodes and caches the results. Merging the same two nodes again returns the same node, so hosts with the
 // same inputs share their values.
 type Merger map[[2]*yaml.Node]*yaml.Node

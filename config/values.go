@@ -238,8 +238,8 @@ func (d *decoder) decodeUnmarshaler(n *yaml.Node, out reflect.Value, path string
 	}
 	err := unmarshalText(out, n.Value)
 	if err == nil {
-		if why := Unrendered(n); why != "" { // only a warning, because earlier releases accepted braces in these types
-			d.problems.Warn(d.files.Pos(n), path, "is used literally, because it cannot be rendered as a template: %s", why)
+		if why := Unrendered(n); why != "" {
+			d.addProblem(n, path, "%s", why)
 		}
 		return
 	}

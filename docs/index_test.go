@@ -17,7 +17,7 @@ func TestIndexLinksEveryPage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	unlisted := []string{"README.md", "day-two.md"} // the second only points here
+	unlisted := []string{"README.md"}
 	for _, page := range pages {
 		if !slices.Contains(unlisted, page) && !strings.Contains(string(index), "]("+page+")") {
 			t.Errorf("docs/README.md does not link %s", page)

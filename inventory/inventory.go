@@ -12,11 +12,6 @@ import (
 	"github.com/pgrun/pgrun/internal/aws/roster"
 )
 
-// Conventional returns the groups that the roles used in the first release.
-//
-// Deprecated: Use Inventory.KnownGroups, which follows the program's registry.
-func Conventional() []string { return []string{"etcd", "postgres", "balancers", "backup", "monitor"} }
-
 // Host is a host with its merged variables.
 type Host struct {
 	Name   string

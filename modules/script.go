@@ -116,11 +116,6 @@ func SuperuserSessionOptions(major int, others ...string) string {
 	return SessionOptions(major, others...)
 }
 
-// ReadOnlySession is an environment variable that makes a psql session read-only.
-//
-// Deprecated: Use Command.ReadOnlySession, which keeps the other options of a script's session.
-const ReadOnlySession = "PGOPTIONS=-c default_transaction_read_only=on"
-
 // IsScript reports whether Script.Command built the command. If so, a Reader must run c.ReadOnlySession() instead of c.
 func (c Command) IsScript() bool { return c.script }
 

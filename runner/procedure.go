@@ -129,16 +129,8 @@ func (r Registry) Procedures() []Procedure {
 }
 
 // Scope returns the scope flags that apply to an action. An action inherits the flags of every procedure that contains
-// it. Deprecated fields of the action, such as Together, also set flags.
+// it.
 func (r Registry) Scope(role string, a Action) (scope Scope) {
-	for flag, set := range map[Scope]bool{
-		AllHosts: a.Together, OneCluster: a.Single, OnWatchers: a.Watchers,
-		SharedMachines: a.Shared, MaySign: a.Signs, MayStrike: a.Strikes,
-	} {
-		if set {
-			scope |= flag
-		}
-	}
 	for _, p := range r.Procedures() {
 		if i := indexOfStep(p.Steps, role, a.Name); i >= 0 {
 			scope |= p.Scope | p.Steps[i].Scope

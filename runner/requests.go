@@ -53,13 +53,6 @@ var ErrNobodyOutside = errors.New("this run is controlled from the host itself")
 // that, because firewalls let established connections through. Call it only while applying a change.
 func (t *Target) Reach(ctx context.Context) error { return t.engine.Reach(ctx) }
 
-// Conducting is an Engine that supports the steps of procedures.
-type Conducting interface {
-	EndRun()
-	Offer(files []string)
-	Fetch(ctx context.Context, host string, number int) ([]byte, error)
-}
-
 // ErrNoRelay is returned by Target.Fetch when no other host can be contacted.
 var ErrNoRelay = errors.New("this run cannot relay files between hosts")
 
@@ -68,25 +61,14 @@ const MostRelayed = 4 << 20
 
 // EndRun ends the run successfully after the current play. Only steps with the scope OneCluster or BothSides may call
 // it.
-func (t *Target) EndRun() {
-	if engine, can := t.engine.(Conducting); can {
-		engine.EndRun()
-	}
-}
+func (t *Target) EndRun() { t.engine.EndRun() }
 
 // Offer makes the given local files available to the cluster's other hosts for the rest of the run. See Fetch.
-func (t *Target) Offer(files []string) {
-	if engine, can := t.engine.(Conducting); can {
-		engine.Offer(files)
-	}
-}
+func (t *Target) Offer(files []string) { t.engine.Offer(files) }
 
 // Fetch returns a file from another host. number is the file's index in the list that the host passed to Offer. The
 // controller relays the file, so the hosts need no direct connection. Call it only while applying a change.
 // A host's own file takes the same way, which lets a rehearsal time it.
 func (t *Target) Fetch(ctx context.Context, host string, number int) ([]byte, error) {
-	if engine, can := t.engine.(Conducting); can {
-		return engine.Fetch(ctx, host, number)
-	}
-	return nil, ErrNoRelay
+	return t.engine.Fetch(ctx, host, number)
 }

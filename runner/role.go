@@ -105,18 +105,6 @@ type Action struct {
 	// run is refused before the first host acts. With --local there is nothing to
 	// compare with.
 	Alike func(ctx context.Context, o *Observer) (map[string]string, error)
-	// Deprecated: declare a Procedure with the scope AllHosts.
-	Together bool
-	// Deprecated: declare a Procedure with the scope OnWatchers.
-	Watchers bool
-	// Deprecated: declare a Procedure with the scope SharedMachines.
-	Shared bool
-	// Deprecated: declare a Procedure with the scope OneCluster.
-	Single bool
-	// Deprecated: declare a Procedure with the scope MaySign.
-	Signs bool
-	// Deprecated: declare a Procedure with the scope MayStrike.
-	Strikes bool
 	// Needs, if set, reports settings that this action requires but the section lacks. It has no access to the machine,
 	// and is called for every host of the play before any is contacted.
 	Needs func(v *View)

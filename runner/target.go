@@ -101,6 +101,11 @@ type Engine interface {
 	Reach(ctx context.Context) error
 	// Hold runs ActionHold or ActionRelease on the cluster's poolers, or ActionStrike on one other host.
 	Hold(ctx context.Context, action string) error
+	// SkipQuietly, EndRun, Offer and Fetch are as the methods of Target describe.
+	SkipQuietly(step, why string)
+	EndRun()
+	Offer(files []string)
+	Fetch(ctx context.Context, host string, number int) ([]byte, error)
 }
 
 // Target changes the machine, through Ensure only.
@@ -154,13 +159,7 @@ func (t *Target) Skip(ctx context.Context, step, why string) { t.engine.Skip(ctx
 
 // SkipQuietly reports a step that every run skips on this host, such as one that only the leader takes. It is shown
 // only with -v.
-func (t *Target) SkipQuietly(ctx context.Context, step, why string) {
-	if engine, can := t.engine.(interface{ SkipQuietly(step, why string) }); can {
-		engine.SkipQuietly(step, why)
-		return
-	}
-	t.Skip(ctx, step, why)
-}
+func (t *Target) SkipQuietly(_ context.Context, step, why string) { t.engine.SkipQuietly(step, why) }
 
 // Hide keeps derived secrets (a SCRAM verifier) out of diffs, logs and errors.
 // Values of config.Secret in the host's sections are hidden already.

@@ -45,19 +45,6 @@ func (p Peer) SecondIn(networks []netip.Prefix) (netip.Addr, bool) {
 	return p.Second, in(p.Second) && !in(p.Address)
 }
 
-// WithPublished returns a copy of p with the given published data, which is keyed by role name.
-//
-// Deprecated: Set the field Told instead.
-func (p Peer) WithPublished(published map[string]json.RawMessage) Peer {
-	p.Told = published
-	return p
-}
-
-// AllPublished returns the data that the peer's roles publish, keyed by role name.
-//
-// Deprecated: Read the field Told instead.
-func (p Peer) AllPublished() map[string]json.RawMessage { return p.Told }
-
 // Published returns the data that a role on p shares with other hosts. The bool is false if there is none.
 func Published[T any](p Peer, role string) (T, bool) {
 	var value T

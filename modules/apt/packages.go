@@ -123,7 +123,7 @@ func (m Packages) planChange(ctx context.Context, r modules.Reader) (*modules.Ch
 }
 
 // labelPlan names the packages that change, and leaves out those that are already as wanted.
-func (m Packages) labelPlan(plan *packagePlan) Label {
+func (m Packages) labelPlan(plan *packagePlan) modules.Label {
 	names := plan.collectField(func(l packageDiff) string {
 		if _, version, _ := strings.Cut(l.after, " "); l.before != "" {
 			return l.before + " -> " + version

@@ -80,10 +80,7 @@ func New() runner.Role {
 func (r *Role) Publish(v *runner.View) any {
 	secured := runner.Section[*pki.Role](v)
 	client, peer := secured.Address(v.Host.Address, r.ClientPort), secured.Address(v.Host.Address, r.PeerPort)
-	return r.withTiming(v, api.Published{
-		Client: client, Peer: peer, DataDir: r.dataDir(v),
-		Name: v.Host.Name, ClientURL: client.String(), PeerURL: peer.String(),
-	})
+	return r.withTiming(v, api.Published{Client: client, Peer: peer, DataDir: r.dataDir(v)})
 }
 
 // Claims returns the resources that the member uses on its host. The client port is open to all groups, because every

@@ -235,7 +235,7 @@ func (r *Role) Publish(v *runner.View) any {
 	postgres := postgresSection(v)
 	return rest.Published{
 		REST: r.asMember().Address(v, v.Host.Address), PostgresPort: postgres.Port, RTO: r.RTO, Shared: r.sharedAtSite(v),
-		RESTPort: r.RestPort, Synchronous: r.publishedMode(v), DataDir: postgres.DataDir,
+		Synchronous: r.publishedMode(v), DataDir: postgres.DataDir,
 		Delay: r.RecoveryMinApplyDelay, Auto: r.SynchronousMode == synchronousAuto,
 		Locales:      strings.Join(r.namedLocales(postgres), " "),
 		LogicalSlots: strings.Join(r.listLogicalSlots(), " "),

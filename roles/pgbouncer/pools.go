@@ -18,9 +18,6 @@ const (
 	internalConns = 8
 )
 
-// plainName matches names that never need quoting.
-var plainName = regexp.MustCompile(`^[A-Za-z0-9_]+$`)
-
 // listableName matches the database names that can be listed in the section [databases]. Other names need quoting.
 // PgBouncer's manual prescribes double quotes, but no version parses them, and only 1.25 and later parse single quotes.
 var listableName = regexp.MustCompile(`^[A-Za-z0-9_.-]+$`)
@@ -58,11 +55,6 @@ func hasUnlistedDatabases(v *runner.View) bool { return len(listedDatabases(v)) 
 // databaseCount returns how many databases share the server's connections.
 func databaseCount(v *runner.View) int { return max(1, len(appDatabases(v))) }
 
-// legacyDatabaseCount is like databaseCount, but counts only names that need no quoting, as earlier releases did.
-func legacyDatabaseCount(v *runner.View) int {
-	return max(1, len(slices.DeleteFunc(appDatabases(v), func(name string) bool { return !plainName.MatchString(name) })))
-}
-
 // poolersPerServer returns how many poolers share one server. All poolers on balancers share the leader.
 func poolersPerServer(v *runner.View) int {
 	if isOnBalancer(v) {
@@ -81,12 +73,6 @@ func minConnections(v *runner.View, count int) int {
 func maxPoolSize(v *runner.View, n, count int) int {
 	return (serverLimits(v).MaxConnections - reservedConns - internalConns*n*poolersPerServer(
 		v)) / count / poolersPerServer(v)
-}
-
-// legacyMaxPoolSize returns the largest pool size that earlier releases recommended. They did not count each pooler's
-// internal connections.
-func legacyMaxPoolSize(v *runner.View, count int) int {
-	return (serverLimits(v).MaxConnections - reservedConns - internalConns) / count / poolersPerServer(v)
 }
 
 // poolSize returns how many connections each of n processes has to each database, in a mode. A client in session mode

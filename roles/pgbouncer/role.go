@@ -130,35 +130,18 @@ func (r *Role) validateSizes(v *runner.View) {
 	if r.PoolSize == 0 && !r.hasTransactionPool() {
 		return // the server's own limit applies
 	}
-	key, why, refused := r.checkPoolFit(v, databaseCount(v))
-	// Earlier releases counted only databases whose names need no quoting. A size that they accepted gets a warning.
-	if _, _, formerly := r.checkPoolFit(v, legacyDatabaseCount(v)); refused && formerly {
-		v.Problem(key, "%s", why)
-	} else if why != "" {
-		v.Warning(key, "%s", why)
-	}
-}
-
-// checkPoolFit checks whether the pools for the given number of databases fit into max_connections. If they do not, it
-// returns the configuration key at fault and the reason; otherwise both are "".
-func (r *Role) checkPoolFit(v *runner.View, count int) (key, why string, refused bool) {
-	limit := maxPoolSize(v, r.Processes, count)
-	switch n := r.Processes; {
+	count := databaseCount(v)
+	switch limit, n := maxPoolSize(v, r.Processes, count), r.Processes; {
 	case n > 1 && min(limit, cmp.Or(r.PoolSize, limit)) < n:
-		return "processes", fmt.Sprintf("%d processes are too many, since every process needs a connection to each of %d "+
-			"databases: use fewer processes, or raise pool_size or postgres.parameters.max_connections", n, count), true
+		v.Problem("processes", "%d processes are too many, since every process needs a connection to each of %d "+
+			"databases: use fewer processes, or raise pool_size or postgres.parameters.max_connections", n, count)
 	case limit < 1:
-		return "pool_size", fmt.Sprintf("postgres.parameters.max_connections is too low to give a connection to each of %d "+
-			"databases: raise it to %d or more", count, minConnections(v, count)), true
-	case r.PoolSize > limit && r.PoolSize <= legacyMaxPoolSize(v, count):
-		why = "leave too few connections for operators when the pools are full"
+		v.Problem("pool_size", "postgres.parameters.max_connections is too low to give a connection to each of %d "+
+			"databases: raise it to %d or more", count, minConnections(v, count))
 	case r.PoolSize < 0 || r.PoolSize > limit:
-		why, refused = "are more than postgres.parameters.max_connections has room for", true
-	default:
-		return "", "", false
+		v.Problem("pool_size", "%d connections for each of %d databases are more than postgres.parameters.max_connections "+
+			"has room for: set pool_size to %d or less, or raise max_connections", r.PoolSize, count, limit)
 	}
-	return "pool_size", fmt.Sprintf("%d connections for each of %d databases %s: set pool_size to %d or less, "+
-		"or raise max_connections", r.PoolSize, count, why, limit), refused
 }
 
 // Claims returns the resources that the pooler uses on its host and in the database.

@@ -93,6 +93,10 @@ func (s *section) TakeTurn(ctx context.Context, _ *runner.Target, _ modules.Host
 	return ctx, runner.Turn{Confirm: func(context.Context) error { return nil }, Release: func() {}}, nil
 }
 
+func (s *section) Procedures() []runner.Procedure {
+	return []runner.Procedure{{Steps: []runner.Step{{Role: "thing", Action: "join", Scope: runner.AllHosts}}}}
+}
+
 func (s *section) Actions() []runner.Action {
 	return []runner.Action{{
 		Name: "prove", Proof: true,
@@ -120,7 +124,7 @@ func (s *section) Actions() []runner.Action {
 			return nil
 		},
 	}, {
-		Name: "join", Together: true, //nolint:staticcheck // the deprecated flags keep working
+		Name: "join",
 		Do: func(_ context.Context, t *runner.Target) error {
 			s.lab().note(t.Host.Name + " joins")
 			return nil

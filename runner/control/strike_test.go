@@ -35,8 +35,11 @@ func (o *observer) Actions() []runner.Action {
 			return nil
 		}}))
 	}
-	//nolint:staticcheck // the deprecated flags keep working
-	return []runner.Action{{Name: "drill", Strikes: true, Do: do}, {Name: "harmless", Do: do}}
+	return []runner.Action{{Name: "drill", Do: do}, {Name: "harmless", Do: do}}
+}
+
+func (o *observer) Procedures() []runner.Procedure {
+	return []runner.Procedure{{Steps: []runner.Step{{Role: "observer", Action: "drill", Scope: runner.MayStrike}}}}
 }
 
 // killableRole is a role whose service can be killed, on hosts with a rank.

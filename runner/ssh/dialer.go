@@ -231,13 +231,3 @@ func (l *log) printOnce(format string, args ...any) {
 	l.seen[text] = true
 	l.write("%s", text)
 }
-
-// Connection describes how to reach a host.
-//
-// Deprecated: Use inventory.Connection.
-type Connection = inventory.Connection
-
-// ErrUnreachable matches every error that kept pgrun from logging in.
-//
-// Deprecated: Use runner.ErrUnreachable.
-var ErrUnreachable = runner.ErrUnreachable

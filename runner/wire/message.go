@@ -59,12 +59,6 @@ type Request struct {
 	Body   []byte  `json:"body,omitempty"`
 	More   []byte  `json:"more,omitempty"` // a leading chunk of the next Body, alone in its frame
 
-	// Deprecated: Use Answer.
-	Signed *Signed `json:"signed,omitempty"`
-	// Deprecated: Use Answer.
-	Reached *Reached `json:"reached,omitempty"`
-	// Deprecated: Use Answer.
-	Held *Held `json:"held,omitempty"`
 }
 
 // Setup is what a host needs to know for the whole run.
@@ -89,8 +83,6 @@ type Setup struct {
 
 	// OutageLimit is --max-outage.
 	OutageLimit runner.OutageLimit `json:"outage_limit,omitzero"`
-	// Deprecated: Use OutageLimit.
-	MaxOutage time.Duration `json:"max_outage,omitempty"`
 	// Standstill is set by tests: see gauge.Shorten.
 	Standstill time.Duration `json:"standstill,omitempty"`
 
@@ -124,8 +116,6 @@ type Setup struct {
 // Apply asks the worker to apply roles in order.
 type Apply struct {
 	Roles []string `json:"roles"`
-	// Deprecated: Use Request.Failed.
-	Failed []string `json:"failed,omitempty"`
 }
 
 // Intent is what a run may change in a cluster.
@@ -161,8 +151,6 @@ type Action struct {
 	// After is set when a host of the cluster ran a rolling step earlier in the run. Steps for other services count too,
 	// because an etcd restart affects Patroni members, for example.
 	After bool `json:"after,omitempty"`
-	// Deprecated: Use Request.Failed.
-	Failed []string `json:"failed,omitempty"`
 	// Ends is set for an action that undoes an earlier one, such as resuming paused clients. The worker runs it even after
 	// the run was stopped.
 	Ends bool `json:"ends,omitempty"`
@@ -177,32 +165,6 @@ type Action struct {
 	Costs *cost.Query `json:"costs,omitempty"`
 }
 
-// Signed is a certificate, or the reason why it was refused.
-//
-// Deprecated: Use Answer.
-type Signed struct {
-	Certificate []byte `json:"certificate,omitempty"`
-	Refused     string `json:"refused,omitempty"`
-}
-
-// Reached is the result of a new connection to the host.
-//
-// Deprecated: Use Answer.
-type Reached struct {
-	Failed string `json:"failed,omitempty"` // why the connection failed
-	// Inside is set if the controller runs on the host itself.
-	Inside bool `json:"inside,omitempty"`
-}
-
-// Held is the answer of the cluster's poolers to Hold.
-//
-// Deprecated: Use Answer.
-type Held struct {
-	Failed string `json:"failed,omitempty"` // which poolers did not pause their clients, and why
-	// Inside is set if the controller runs on the host itself and cannot reach other hosts.
-	Inside bool `json:"inside,omitempty"`
-}
-
 // Reply is a frame from the worker. Exactly one field is set, except that Body, Step and Left may accompany it.
 type Reply struct {
 	Hello    *Hello        `json:"hello,omitempty"`
@@ -213,18 +175,11 @@ type Reply struct {
 	Pong     bool          `json:"pong,omitempty"`
 
 	// Ask is the kind of request that a step makes to the controller. Request.Answer answers it.
-	Ask  string `json:"ask,omitempty"`
+	Ask string `json:"ask,omitempty"`
 	// Number tells that request from the worker's earlier ones, whose answers may still arrive.
-	Number int64 `json:"number,omitempty"`
-	Body []byte `json:"body,omitempty"` // belongs to Ask, or to the Done that answers Tasks
-	More []byte `json:"more,omitempty"` // a leading chunk of the next Body, alone in its frame
-
-	// Deprecated: Use Ask.
-	Sign *runner.SigningRequest `json:"sign,omitempty"`
-	// Deprecated: Use Ask.
-	Reach bool `json:"reach,omitempty"`
-	// Deprecated: Use Ask.
-	Hold string `json:"hold,omitempty"`
+	Number int64  `json:"number,omitempty"`
+	Body   []byte `json:"body,omitempty"` // belongs to Ask, or to the Done that answers Tasks
+	More   []byte `json:"more,omitempty"` // a leading chunk of the next Body, alone in its frame
 
 	// Step counts the operations that the worker has begun. It is 0 while the
 	// worker has nothing to do. Left is the time until the deadline of the current
@@ -304,7 +259,7 @@ const chunkSize = MaxFrame / 2
 
 // Answer is the controller's response to Reply.Ask. The requested data is in the frame's Body.
 type Answer struct {
-	Number int64 `json:"number"` // of the request
+	Number int64  `json:"number"`           // of the request
 	Failed string `json:"failed,omitempty"` // why the request failed
 	// Inside is set if the controller runs on the host itself and cannot reach other hosts.
 	Inside bool `json:"inside,omitempty"`

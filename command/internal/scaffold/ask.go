@@ -129,10 +129,6 @@ func Ask(in io.Reader, out io.Writer, hasSource bool, validate func(text []byte)
 		return wanted, err
 	}
 	q.askField(&wanted, &wanted.Key, "Private key file (empty for your SSH agent and ~/.ssh)", "")
-	if errors.Is(q.err, io.EOF) { // a script that types the answers of 0.6.0 ends here
-		fmt.Fprintln(out)
-		return wanted, nil
-	}
 	q.askField(&wanted, &wanted.Name, "Name of the cluster, which cannot change later", "main")
 	if !hasSource {
 		q.askField(&wanted, &wanted.Database, "Name of the application's database", "app")

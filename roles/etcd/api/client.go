@@ -94,9 +94,6 @@ type Published struct {
 	Client  runner.Address
 	Peer    runner.Address // for the other members
 	DataDir string
-
-	// Programs read these through package published.
-	Name, ClientURL, PeerURL string
 }
 
 // PublishedBy returns the etcd settings that a host publishes to other hosts, and whether the host is in the group

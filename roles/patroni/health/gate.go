@@ -137,11 +137,6 @@ func PausedWithoutLeader(snapshot rest.Snapshot) []runner.Finding {
 		Explain("A paused Patroni starts and promotes no server.")}
 }
 
-// Faults returns the same as Refusals.
-//
-// Deprecated: Use Findings.
-func (g Gate) Faults(snapshot rest.Snapshot) []string { return g.Refusals(snapshot) }
-
 // LacksStandby reports whether a synchronous replica is required but missing.
 func (g Gate) LacksStandby(cluster rest.Cluster) bool {
 	return g.Synchronous && len(g.Members) > 1 && !cluster.Standby() &&
@@ -257,11 +252,6 @@ func whyNotQuiet(cluster rest.Cluster, cancel advice.Advice) (findings []runner.
 	}
 	return findings
 }
-
-// Unschedule is the command that cancels a scheduled switchover.
-//
-// Deprecated: Use CancelAdvice, whose command can be pasted.
-const Unschedule = "`patronictl flush <cluster> switchover`"
 
 // Patronictl is how an operator calls patronictl on a member.
 const Patronictl = "sudo patronictl -c /etc/patroni/config.yml"

@@ -63,11 +63,6 @@ func (a API) Node(ctx context.Context, r modules.Reader) (Node, error) {
 	return n, err
 }
 
-// Leads reports whether the member holds the leader lock and accepts writes.
-//
-// Deprecated: Use TakesWrites.
-func (a API) Leads(ctx context.Context, r modules.Reader) bool { return a.TakesWrites(ctx, r) }
-
 // TakesWrites reports whether the member is a running primary, and holds the leader lock.
 func (a API) TakesWrites(ctx context.Context, r modules.Reader) bool {
 	_, isPrimary := a.ReadPromotion(ctx, r)
@@ -176,8 +171,6 @@ type Published struct {
 	// These follow from the member's tags nofailover, nosync and replicatefrom.
 	NoFailover, NoSync, Cascades bool `json:",omitempty"`
 
-	// Programs read these through package published.
-	RESTPort    int
 	Synchronous string
 	DataDir     string
 }

@@ -64,11 +64,6 @@ func (c Cluster) Names() []string {
 	return lists.Map(c.Members, func(m Member) string { return m.Name })
 }
 
-// Leads reports whether the member holds the leader lock.
-//
-// Deprecated: Use HoldsLock.
-func (m Member) Leads() bool { return m.HoldsLock() }
-
 // HoldsLock reports whether the member holds the leader lock. This includes a standby leader, which accepts no writes.
 func (m Member) HoldsLock() bool { return m.Role == "leader" || m.Role == "standby_leader" }
 

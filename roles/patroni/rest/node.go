@@ -58,11 +58,6 @@ type Sender struct {
 	State string `json:"state"`
 }
 
-// Primary reports whether the server accepts writes.
-//
-// Deprecated: Use TakesWrites.
-func (n Node) Primary() bool { return n.TakesWrites() }
-
 // TakesWrites reports whether the server is a primary; Patroni 3 calls it master.
 func (n Node) TakesWrites() bool { return n.Role == "primary" || n.Role == "master" }
 
