@@ -243,6 +243,12 @@ func ReadOptional(ctx context.Context, r Reader, name string, limit int64) ([]by
 	return text, err
 }
 
+// ReadText returns the content of a file of up to MaxFile bytes, or "" if it does not exist.
+func ReadText(ctx context.Context, r Reader, name string) (string, error) {
+	text, err := ReadOptional(ctx, r, name, MaxFile)
+	return string(text), err
+}
+
 // writeRoot writes a file owned by root, creating its directory if needed.
 func writeRoot(ctx context.Context, h Host, name string, data []byte, mode fs.FileMode) error {
 	if err := MakeMissingDir(ctx, h, path.Dir(name)); err != nil {

@@ -275,7 +275,7 @@ func archiveCheckStep(t *runner.Target, created bool, tested *string) modules.Mo
 		if err != nil {
 			return nil, err
 		}
-		tried, err := readIfExists(ctx, r, digestPath)
+		tried, err := modules.ReadText(ctx, r, digestPath)
 		if err != nil || !created && tried == now {
 			return nil, err
 		}
@@ -311,7 +311,7 @@ func configDigest(ctx context.Context, r modules.Reader, v *runner.View) (string
 	l, tls := layoutOf(v), pki.FolderOf(v).TLS(Name)
 	sum := sha256.New()
 	for _, path := range []string{l.Config(), l.s3CAPath(), tls.Authority, tls.Certificate} {
-		text, err := readIfExists(ctx, r, path)
+		text, err := modules.ReadText(ctx, r, path)
 		if err != nil {
 			return "", err
 		}

@@ -2,8 +2,6 @@ package pgbackrest
 
 import (
 	"context"
-	"errors"
-	"io/fs"
 	"path"
 	"slices"
 	"strings"
@@ -134,17 +132,8 @@ func (p repository) markerFile(place string) modules.Module {
 
 // isInitialized reports whether the repository was initialized at this location.
 func (p repository) isInitialized(ctx context.Context, r modules.Reader, place string) (bool, error) {
-	marked, err := readIfExists(ctx, r, p.markerPath())
+	marked, err := modules.ReadText(ctx, r, p.markerPath())
 	return marked == place+"\n", err
-}
-
-// readIfExists returns "" for a file that does not exist.
-func readIfExists(ctx context.Context, r modules.Reader, file string) (string, error) {
-	text, err := r.ReadFile(ctx, file, modules.MaxFile)
-	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil
-	}
-	return string(text), err
 }
 
 // refuseVanished refuses to recreate a repository that existed earlier. Its disk may just be unmounted: all backups

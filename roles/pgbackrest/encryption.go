@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -43,7 +44,7 @@ func (r *Role) refuseUnverifiedPassword(ctx context.Context, t *runner.Target) e
 // refusePasswordChange refuses an encryption password other than the one that a repository was created with. With the
 // new password, no host could archive to the repository or read it.
 func (r *Role) refusePasswordChange(ctx context.Context, t *runner.Target) error {
-	text, err := readIfExists(ctx, t, layoutOf(t.View).Config())
+	text, err := modules.ReadText(ctx, t, layoutOf(t.View).Config())
 	if err != nil {
 		return err
 	}

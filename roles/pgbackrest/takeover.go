@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/backups/owner"
 	"github.com/pgrun/pgrun/roles/internal/status/backupstatus"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
@@ -21,7 +22,7 @@ var servedHost = regexp.MustCompile(`(?m)^pg\d+-host=(.+)\n(?:pg\d+-host-type=.*
 // running.
 func refuseTakeover(ctx context.Context, t *runner.Target) error {
 	config := layoutOf(t.View).Config()
-	text, err := readIfExists(ctx, t, config)
+	text, err := modules.ReadText(ctx, t, config)
 	if err != nil {
 		return err
 	}
@@ -63,7 +64,7 @@ func hasArchivedData(ctx context.Context, t *runner.Target) bool {
 // listOtherMembers returns the addresses of the database hosts that this backup host serves, or nil if the inventory
 // has one of them.
 func listOtherMembers(ctx context.Context, t *runner.Target) (served []string, _ error) {
-	text, err := readIfExists(ctx, t, layoutOf(t.View).Config())
+	text, err := modules.ReadText(ctx, t, layoutOf(t.View).Config())
 	for _, found := range servedHost.FindAllStringSubmatch(text, -1) {
 		served = append(served, found[1])
 	}

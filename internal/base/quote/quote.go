@@ -17,3 +17,12 @@ func ShellIfNeeded(word string) string {
 
 // Identifier returns a name in double quotes, as PostgreSQL and PgBouncer read it.
 func Identifier(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
+
+// Literal returns text as an SQL string, which does not depend on standard_conforming_strings.
+func Literal(text string) string {
+	quoted := "'" + strings.ReplaceAll(text, "'", "''") + "'"
+	if strings.Contains(text, `\`) {
+		return "E" + strings.ReplaceAll(quoted, `\`, `\\`)
+	}
+	return quoted
+}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
@@ -67,7 +68,7 @@ func FindRejected(output string, databases []string, query func(database, sql st
 		var literals []string
 		for _, label := range labels {
 			if strings.HasPrefix(label, database+".") {
-				literals = append(literals, "'"+strings.ReplaceAll(label, "'", "''")+"'")
+				literals = append(literals, quote.Literal(label))
 			}
 		}
 		if len(literals) == 0 {

@@ -301,7 +301,7 @@ func (j *job) canReuseCopy(ctx context.Context) (bool, error) {
 
 // readCopiedLabel returns the backup that has been copied or that the unit is copying, or "".
 func (j *job) readCopiedLabel(ctx context.Context) (string, error) {
-	pending, err := readIfExists(ctx, j, j.markerPath("copied"+pendingSuffix))
+	pending, err := modules.ReadText(ctx, j, j.markerPath("copied"+pendingSuffix))
 	if err != nil {
 		return "", err
 	}
@@ -312,5 +312,5 @@ func (j *job) readCopiedLabel(ctx context.Context) (string, error) {
 	if unit.Running() && pending != "" {
 		return pending, nil
 	}
-	return readIfExists(ctx, j, j.markerPath("copied"))
+	return modules.ReadText(ctx, j, j.markerPath("copied"))
 }

@@ -125,7 +125,7 @@ const clonedMarker = "cloned"
 
 // openProcedure is the point of no return.
 func (c *cloneJob) openProcedure(ctx context.Context) error {
-	text, err := readIfExists(ctx, c, c.markerPath(clonedMarker))
+	text, err := modules.ReadText(ctx, c, c.markerPath(clonedMarker))
 	if text == "" {
 		return err
 	}

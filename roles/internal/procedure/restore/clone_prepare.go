@@ -94,13 +94,13 @@ func (p *cloneCopy) resumeClone(ctx context.Context) error {
 // findResumable returns the backup of a complete copy of that source, or nil. A copy that has left recovery does not
 // count, so that nothing half detached is trusted.
 func (p *cloneCopy) findResumable(ctx context.Context, source string) (*repo.Backup, error) {
-	if earlier, err := readIfExists(ctx, p, p.markerPath(sourceMarker)); earlier != source {
+	if earlier, err := modules.ReadText(ctx, p, p.markerPath(sourceMarker)); earlier != source {
 		return nil, err
 	}
 	if signal, err := modules.Lookup(ctx, p, p.restoredDir()+"/recovery.signal"); signal == nil {
 		return nil, err
 	}
-	label, err := readIfExists(ctx, p, p.markerPath("copied"))
+	label, err := modules.ReadText(ctx, p, p.markerPath("copied"))
 	if i := slices.IndexFunc(p.stanza.Backups, func(b repo.Backup) bool { return b.Label == label }); i >= 0 {
 		return &p.stanza.Backups[i], nil
 	}
@@ -147,7 +147,7 @@ func (p *cloneCopy) configureRecovery(ctx context.Context, h modules.Host) error
 	if err := h.Remove(ctx, p.restoredDir()+"/patroni.dynamic.json"); err != nil {
 		return err
 	}
-	text, err := readIfExists(ctx, h, p.restoredDir()+autoConf)
+	text, err := modules.ReadText(ctx, h, p.restoredDir()+autoConf)
 	if err != nil {
 		return err
 	}
@@ -186,7 +186,7 @@ func keepRecoverySettings(text string) string {
 }
 
 func (p *cloneCopy) copyOwnFile(ctx context.Context, h modules.Host, name string) error {
-	text, err := readIfExists(ctx, h, p.server.Data+name)
+	text, err := modules.ReadText(ctx, h, p.server.Data+name)
 	if err != nil {
 		return err
 	}

@@ -2,8 +2,6 @@ package restore
 
 import (
 	"context"
-	"errors"
-	"io/fs"
 	"net/netip"
 	"strconv"
 	"time"
@@ -56,11 +54,11 @@ func (j *job) otherCluster(ctx context.Context) (*owner.Cluster, error) {
 
 // backedUpHosts returns the addresses that the members listened on when the backup was taken.
 func (j *job) backedUpHosts(ctx context.Context) (hosts []netip.AddrPort, err error) {
-	rules, err := readIfExists(ctx, j, j.restoredDir()+"/pg_hba.conf")
+	rules, err := modules.ReadText(ctx, j, j.restoredDir()+"/pg_hba.conf")
 	if err != nil {
 		return nil, err
 	}
-	settings, err := readIfExists(ctx, j, j.restoredDir()+"/postgresql.conf")
+	settings, err := modules.ReadText(ctx, j, j.restoredDir()+"/postgresql.conf")
 	if err != nil {
 		return nil, err
 	}
@@ -74,15 +72,6 @@ func (j *job) backedUpHosts(ctx context.Context) (hosts []netip.AddrPort, err er
 		}
 	}
 	return hosts, nil
-}
-
-// readIfExists returns "" for a file that does not exist.
-func readIfExists(ctx context.Context, r modules.Reader, file string) (string, error) {
-	text, err := r.ReadFile(ctx, file, 0)
-	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil
-	}
-	return string(text), err
 }
 
 // awaitOtherCluster refuses to continue if the restored data comes from a cluster that is still running on other hosts.
@@ -123,7 +112,7 @@ func (j *job) awaitOtherCluster(ctx context.Context) error {
 // recheckOtherCluster checks again that the cluster which the backup came from is not running on other hosts. The first
 // check was before the WAL replay, which may have taken hours.
 func (j *job) recheckOtherCluster(ctx context.Context, risks *override.Risks) error {
-	last, err := readIfExists(ctx, j, j.markerPath(ownerStoppedMarker))
+	last, err := modules.ReadText(ctx, j, j.markerPath(ownerStoppedMarker))
 	if err != nil {
 		return err
 	}

@@ -199,7 +199,7 @@ func (j *job) findStop(ctx context.Context, h modules.Host) (wal.LSN, error) {
 
 // stopOptions returns the options that make later starts of the replayed data stop at the same LSN as the first replay.
 func (j *job) stopOptions(ctx context.Context, r modules.Reader) ([]string, error) {
-	location, err := readIfExists(ctx, r, j.markerPath("replayed"))
+	location, err := modules.ReadText(ctx, r, j.markerPath("replayed"))
 	if err != nil {
 		return nil, err
 	}

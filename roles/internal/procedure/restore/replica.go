@@ -116,7 +116,7 @@ func claimPrefix(plan *restorestate.Plan) string {
 
 // hasCopy reports whether this host has begun a copy for this restore.
 func (c *replicaCopy) hasCopy(ctx context.Context) (bool, error) {
-	claim, err := readIfExists(ctx, c, c.markerPath(replicaMarker))
+	claim, err := modules.ReadText(ctx, c, c.markerPath(replicaMarker))
 	if !strings.HasPrefix(claim, claimPrefix(c.plan)) {
 		return false, err
 	}
@@ -129,7 +129,7 @@ func (c *replicaCopy) claim(ctx context.Context) error {
 	if c.replicaPlan.Phase < preparing {
 		return errors.New("no backup was chosen within an hour")
 	}
-	claim, err := readIfExists(ctx, c, c.markerPath(replicaMarker))
+	claim, err := modules.ReadText(ctx, c, c.markerPath(replicaMarker))
 	if err != nil {
 		return err
 	}
@@ -248,7 +248,7 @@ func (c *replicaCopy) startNext(ctx context.Context, mayCopy bool) (*stage, erro
 		return s, nil
 	}
 	options, stop := []string{"-c", "recovery_target_action=shutdown"}, c.replicaPlan.Stop
-	text, err := readIfExists(ctx, c, c.markerPath(s.marker))
+	text, err := modules.ReadText(ctx, c, c.markerPath(s.marker))
 	if err != nil {
 		return nil, err
 	}

@@ -140,7 +140,7 @@ func (j *job) publishStop(ctx context.Context, stop wal.LSN) error {
 // publishTimeStop publishes the location that this or an earlier run has found for a target time.
 func (j *job) publishTimeStop(ctx context.Context) error {
 	for _, marker := range []string{"replayed" + pendingSuffix, "replayed"} { // the unit may rename it meanwhile
-		text, err := readIfExists(ctx, j, j.markerPath(marker))
+		text, err := modules.ReadText(ctx, j, j.markerPath(marker))
 		if err != nil {
 			return err
 		}

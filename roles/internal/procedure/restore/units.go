@@ -210,7 +210,7 @@ func (j *job) preferFetchedWAL(ctx context.Context, r modules.Reader, settings i
 	if hasReplayed, err := j.hasMarker(ctx, r, "replayed"); !hasReplayed || j.target.kind == "default" {
 		return err
 	}
-	text, err := readIfExists(ctx, r, j.restoredDir()+autoConf)
+	text, err := modules.ReadText(ctx, r, j.restoredDir()+autoConf)
 	command := settings["restore_command"]
 	if found := restoreCommandLine.FindStringSubmatch(text); found != nil {
 		command = cmp.Or(command, found[1])

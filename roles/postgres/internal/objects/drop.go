@@ -126,8 +126,8 @@ func (d Role) refuseSessions(live *liveRole) error {
 		return refusal.Because(poolerCloses).Next("if no client uses the role any more, run this again in a minute")
 	}
 	return refusal.Next("first set `nologin: true` on the role to block new sessions").
-		Next("to end the sessions, run `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '%s'`",
-			strings.ReplaceAll(d.Name, "'", "''")).
+		Next("to end the sessions, run `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = %s`",
+			quote.Literal(d.Name)).
 		// Without application_name_add_host, the server cannot tell a pooler's sessions from others.
 		Next("or, if they are idle at PgBouncer, wait until it closes them, a minute after their last use")
 }

@@ -29,20 +29,11 @@ func requestReboot(ctx context.Context, h modules.Host, why string) error {
 	return h.WriteFile(ctx, modules.Content{Path: ownRequest, Data: []byte(why), Attributes: modules.Root(0o644)})
 }
 
-// readIfExists returns "" for a missing file.
-func readIfExists(ctx context.Context, r modules.Reader, name string) (string, error) {
-	text, err := r.ReadFile(ctx, name, modules.MaxFile)
-	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil
-	}
-	return string(text), err
-}
-
 // ExplainReboot returns why the host needs a reboot, now or once the packages are installed, or "". A reboot ends each
 // of the reasons, so that no host reboots at every run.
 func ExplainReboot(ctx context.Context, o *runner.Observer, packages []Package) (string, error) {
 	for _, find := range []func() (string, error){
-		func() (string, error) { return readIfExists(ctx, o, ownRequest) },
+		func() (string, error) { return modules.ReadText(ctx, o, ownRequest) },
 		func() (string, error) { return findBootPackage(packages), nil },
 		func() (string, error) { return findNewKernel(ctx, o) },
 		func() (string, error) { return findSystemRequest(ctx, o) },
@@ -90,7 +81,7 @@ func findNewKernel(ctx context.Context, o *runner.Observer) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	text, err := readIfExists(ctx, o, "/proc/stat")
+	text, err := modules.ReadText(ctx, o, "/proc/stat")
 	if err != nil {
 		return "", err
 	}
@@ -129,7 +120,7 @@ func findOutdatedCode(ctx context.Context, o *runner.Observer, packages []Packag
 	}
 	for _, p := range packages {
 		for _, name := range []string{p.Name, p.Name + ":" + o.Facts.Arch} {
-			files, err := readIfExists(ctx, o, "/var/lib/dpkg/info/"+name+".list")
+			files, err := modules.ReadText(ctx, o, "/var/lib/dpkg/info/"+name+".list")
 			if err != nil {
 				return "", err
 			}
@@ -159,7 +150,7 @@ func listLoadedCode(ctx context.Context, o *runner.Observer) (map[string]string,
 	loaded := map[string]string{}
 	for _, pid := range names {
 		read := func(file string) string {
-			text, _ := readIfExists(ctx, o, "/proc/"+pid+"/"+file) // the process may have exited
+			text, _ := modules.ReadText(ctx, o, "/proc/"+pid+"/"+file) // the process may have exited
 			return text
 		}
 		if strings.Trim(pid, "0123456789") != "" || !childOfInit.MatchString(read("stat")) {
