@@ -144,10 +144,7 @@ linters:
             - github.com/pgrun/pgrun/modules
             - github.com/pgrun/pgrun/playbooks$
             - github.com/pgrun/pgrun/roles/etcd/api$
-            - github.com/pgrun/pgrun/roles/pgbackrest/repo$
             - github.com/pgrun/pgrun/runner$
-            - github.com/pgrun/pgrun/runner/engine$
-            - github.com/pgrun/pgrun/runner/wire$
           deny: *ours
         config:
           list-mode: lax
@@ -176,8 +173,10 @@ linters:
           deny: *ours
         modules:
           list-mode: lax
-          files: ["${base-path}/modules/**"]
+          files: ["${base-path}/modules/**", "${base-path}/internal/run/local/**", "${base-path}/internal/run/moduletest/**"]
           allow:
+            - github.com/pgrun/pgrun/internal/run/local$
+            - github.com/pgrun/pgrun/internal/run/moduletest$
             - github.com/pgrun/pgrun/internal/advice
             - github.com/pgrun/pgrun/internal/base
             - github.com/pgrun/pgrun/internal/consult
@@ -206,7 +205,7 @@ linters:
           deny: *ours
         wire:
           list-mode: lax
-          files: ["${base-path}/runner/wire/**", "${base-path}/runner/report/**", "${base-path}/runner/engine/**"]
+          files: ["${base-path}/internal/run/wire/**", "${base-path}/runner/report/**", "${base-path}/internal/run/engine/**"]
           allow:
             - github.com/pgrun/pgrun/internal/advice
             - github.com/pgrun/pgrun/internal/base
@@ -224,7 +223,7 @@ linters:
             - github.com/pgrun/pgrun/modules$
             - github.com/pgrun/pgrun/runner$
             - github.com/pgrun/pgrun/runner/report$
-            - github.com/pgrun/pgrun/runner/wire$
+            - github.com/pgrun/pgrun/internal/run/wire$
           deny: *ours
         worker:
           list-mode: lax
@@ -234,21 +233,20 @@ linters:
             - github.com/pgrun/pgrun/internal
             - github.com/pgrun/pgrun/modules
             - github.com/pgrun/pgrun/runner$
-            - github.com/pgrun/pgrun/runner/engine$
-            - github.com/pgrun/pgrun/runner/wire$
             - github.com/pgrun/pgrun/runner/worker
           deny: *ours
         ssh:
           list-mode: lax
-          files: ["${base-path}/runner/ssh/**"]
+          files: ["${base-path}/runner/ssh/**", "${base-path}/internal/run/openssh/**"]
           allow:
+            - github.com/pgrun/pgrun/internal/run/openssh$
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/internal/base
             - github.com/pgrun/pgrun/inventory$
             - github.com/pgrun/pgrun/modules$
             - github.com/pgrun/pgrun/runner$
             - github.com/pgrun/pgrun/runner/ssh
-            - github.com/pgrun/pgrun/runner/wire$
+            - github.com/pgrun/pgrun/internal/run/wire$
           deny: *ours
         control:
           list-mode: lax
@@ -263,7 +261,7 @@ linters:
           deny: *ours
         roles:
           list-mode: lax
-          files: ["${base-path}/roles/**", "!$test"]
+          files: ["${base-path}/roles/**", "${base-path}/internal/service/**", "!$test"]
           allow:
             - github.com/pgrun/pgrun/internal/advice
             - github.com/pgrun/pgrun/internal/base
@@ -280,14 +278,18 @@ linters:
             - github.com/pgrun/pgrun/internal/status
             - github.com/pgrun/pgrun/internal/hostcmd
             - github.com/pgrun/pgrun/modules$
+            - github.com/pgrun/pgrun/internal/service
             - github.com/pgrun/pgrun/modules/apt$
             - github.com/pgrun/pgrun/roles
             - github.com/pgrun/pgrun/runner$
           deny: *ours
         roles-tests:
           list-mode: lax
-          files: ["${base-path}/roles/**/*_test.go"]
+          files: ["${base-path}/roles/**/*_test.go", "${base-path}/internal/service/**/*_test.go"]
           allow:
+            - github.com/pgrun/pgrun/internal/service
+            - github.com/pgrun/pgrun/internal/run/local$
+            - github.com/pgrun/pgrun/internal/run/moduletest$
             - github.com/pgrun/pgrun/internal/advice
             - github.com/pgrun/pgrun/internal/base
             - github.com/pgrun/pgrun/internal/consult
@@ -335,9 +337,7 @@ linters:
       - source: 'reflect\.TypeFor\['
         linters: [gochecknoglobals]
       # Everything but roles and modules has the machine in its own hands.
-      - path-except: ^(roles|modules|internal/ansible/tasks/(files|system|commands|postgresql))/
-        linters: [forbidigo]
-      - path: ^modules/local/
+      - path-except: ^(roles|modules|internal/service|internal/ansible/tasks/(files|system|commands|postgresql))/
         linters: [forbidigo]
 
 issues:

@@ -113,7 +113,7 @@ cover:
 	$(GO) tool covdata percent -i bin/cover
 
 race: cc $(GOTESTSUM)
-	CGO_ENABLED=1 $(GOTEST) race testname -count 1 -timeout 10m -race ./runner/...
+	CGO_ENABLED=1 $(GOTEST) race testname -count 1 -timeout 10m -race ./runner/... ./internal/run/engine/... ./internal/run/wire/...
 
 # The gate. The images are built beside the checks; the labs have the machine to themselves.
 test: docker cc
@@ -122,7 +122,7 @@ test: docker cc
 
 checks: bin/pgrun $(GOTESTSUM)
 	@$(MAKE) --no-print-directory -j1 lint
-	$(GOTEST) unit testname -count 1 -timeout 10m $$($(GO) list ./... | grep -v '^github.com/pgrun/pgrun/runner')
+	$(GOTEST) unit testname -count 1 -timeout 10m $$($(GO) list ./... | grep -Ev 'pgrun/(runner|internal/run/(engine|wire))')
 	@$(MAKE) --no-print-directory race
 
 # The tests of integration/groups.txt from one queue. CONTRIBUTING.md explains the variables.

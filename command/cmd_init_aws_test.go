@@ -14,8 +14,8 @@ import (
 	"github.com/pgrun/pgrun/command/internal/scaffold"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/aws/awstest"
+	"github.com/pgrun/pgrun/internal/run/openssh"
 	"github.com/pgrun/pgrun/inventory"
-	"github.com/pgrun/pgrun/runner/ssh/openssh"
 )
 
 // serveEC2 serves an EC2 that has the instances of a cluster, tagged as examples/aws tags them.

@@ -5,5 +5,5 @@
 // needed to reach that state, or nil. The type system thus enforces check mode: a module that writes during Check does
 // not compile.
 //
-// modules/local implements Host for the local machine, and modules/fake implements it in memory for tests.
+// internal/run/local implements Host for the local machine, and modules/fake implements it in memory for tests.
 package modules

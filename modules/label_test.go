@@ -3,10 +3,10 @@ package modules_test
 import (
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/run/moduletest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/modules/moduletest"
 )
 
 func TestLabelsSayWhatIsDone(t *testing.T) {

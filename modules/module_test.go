@@ -3,8 +3,8 @@ package modules_test
 import (
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/run/moduletest"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/modules/moduletest"
 )
 
 // Check mode relies on Brings: a service may fail to respond because it does not exist yet.

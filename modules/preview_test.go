@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/run/moduletest"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/modules/moduletest"
 )
 
 // In check mode a service sees the file that would be written, so check mode also

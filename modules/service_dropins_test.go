@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/pgrun/pgrun/modules/moduletest"
+	"github.com/pgrun/pgrun/internal/run/moduletest"
 )
 
 // A foreign drop-in can override pgrun's settings, such as the restart policy and the stop timeout.

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/run/moduletest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/modules/moduletest"
 )
 
 func etcdService() modules.Service {

@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/run/moduletest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/modules/moduletest"
 )
 
 // A refused value is retried if a kernel module was loaded or the live value has changed.

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/roles"
-	"github.com/pgrun/pgrun/roles/patroni/probe"
+	"github.com/pgrun/pgrun/roles/internal/patroni/probe"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 

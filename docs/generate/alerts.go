@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/roles/pgmonitor/alerts"
+	"github.com/pgrun/pgrun/internal/service/alerts"
 )
 
 // labelPlaceholder matches a reference to a label in an alert template.

@@ -17,7 +17,8 @@ import (
 // Most faults need a broken cluster to show, so this reads the source. Other modules' roles may leave the code out.
 func TestBuiltInFindingsHaveCodesAndAdviceAsValues(t *testing.T) {
 	count := 0
-	for _, root := range []string{"roles", "runner/worker", "runner/control", "internal/status/diagnosis"} {
+	for _, root := range []string{"roles", "runner/worker", "runner/control", "internal/service",
+		"internal/status/diagnosis"} {
 		err := filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {
 			if !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 				return err

@@ -28,7 +28,7 @@ func TestEveryChangeHasALabel(t *testing.T) {
 		}
 		return nil
 	}
-	for _, root := range []string{"modules", "roles"} {
+	for _, root := range []string{"modules", "roles", "internal/service"} {
 		if err := filepath.WalkDir(root, check); err != nil {
 			t.Fatal(err)
 		}

@@ -16,7 +16,7 @@ func TestEveryUnitHasItsLimits(t *testing.T) {
 		"internal/ansible/tasks/run/reboot.go": "the unit only begins a reboot",
 		"roles/logging/forward.go":             "the unit only checks a file",
 		"roles/internal/resize/resize.go":      "drop-ins for other units",
-		"roles/patroni/conf/unit.go":           "the parent package claims the unit",
+		"roles/internal/patroni/conf/unit.go":  "the parent package claims the unit",
 		"modules/fake/commands.go":             "starts nothing",
 	}
 	definition := regexp.MustCompile(`\[Service\]|"systemd-run"`)

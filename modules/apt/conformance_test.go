@@ -4,10 +4,10 @@ import (
 	_ "embed"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/run/moduletest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/modules/moduletest"
 )
 
 // The fingerprint that gpg shows for the key, which was made for this test.

@@ -58,7 +58,7 @@ func TestProgress(t *testing.T) {
 
 // logOnly is a Reader that provides only apt's log.
 type logOnly struct {
-	Reader
+	modules.Reader
 	mu   sync.Mutex
 	text string
 }

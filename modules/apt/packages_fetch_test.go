@@ -4,10 +4,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/run/moduletest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/modules/moduletest"
 )
 
 // apt does not copy packages from a local directory into its cache.

@@ -6,11 +6,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/run/local"
+	"github.com/pgrun/pgrun/internal/run/moduletest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/modules/local"
-	"github.com/pgrun/pgrun/modules/moduletest"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"context"
 	"path"
 
-	"github.com/pgrun/pgrun/roles/etcd/founding"
+	"github.com/pgrun/pgrun/roles/internal/etcd/founding"
 	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart"
 	"github.com/pgrun/pgrun/runner"
 )

@@ -16,9 +16,9 @@ import (
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
-	"github.com/pgrun/pgrun/roles/etcd/founding"
 	"github.com/pgrun/pgrun/roles/etcd/journal"
-	"github.com/pgrun/pgrun/roles/etcd/turn"
+	"github.com/pgrun/pgrun/roles/internal/etcd/founding"
+	"github.com/pgrun/pgrun/roles/internal/etcd/turn"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
 )

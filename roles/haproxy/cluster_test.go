@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	group "github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/haproxy"
-	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"

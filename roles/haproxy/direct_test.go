@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/roles/haproxy"
-	"github.com/pgrun/pgrun/roles/published"
+	"github.com/pgrun/pgrun/roles/internal/published"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/reload"
-	"github.com/pgrun/pgrun/roles/virtual"
+	"github.com/pgrun/pgrun/roles/internal/virtual"
 )
 
 // queryReload waits until the VRRP process has begun its reload, and the parent has then reported to systemd that it is

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/roles/internal/pooling"
-	"github.com/pgrun/pgrun/roles/virtual"
+	"github.com/pgrun/pgrun/roles/internal/virtual"
 	"github.com/pgrun/pgrun/runner"
 )
 

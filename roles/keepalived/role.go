@@ -13,7 +13,7 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/roles/haproxy"
-	"github.com/pgrun/pgrun/roles/virtual"
+	"github.com/pgrun/pgrun/roles/internal/virtual"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/pgrun/pgrun/internal/change/cost"
-	"github.com/pgrun/pgrun/roles/virtual"
+	"github.com/pgrun/pgrun/roles/internal/virtual"
 	"github.com/pgrun/pgrun/runner"
 )
 

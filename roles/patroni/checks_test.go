@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/service/naming"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/runner"
 )
 

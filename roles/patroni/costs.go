@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/internal/change/cost"
+	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/roles/patroni/internal/costs"
-	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )

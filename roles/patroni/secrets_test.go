@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/roles/patroni/probe"
+	"github.com/pgrun/pgrun/roles/internal/patroni/probe"
 	"github.com/pgrun/pgrun/runner"
 )
 

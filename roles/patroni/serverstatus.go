@@ -9,6 +9,7 @@ import (
 	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/psql"
@@ -17,7 +18,6 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/status/sessions"
 	"github.com/pgrun/pgrun/roles/internal/status/startup"
 	"github.com/pgrun/pgrun/roles/patroni/internal/memberslot"
-	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -10,13 +10,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/loading"
 	"github.com/pgrun/pgrun/roles/internal/member/settings"
+	"github.com/pgrun/pgrun/roles/internal/patroni/drift"
 	"github.com/pgrun/pgrun/roles/internal/reload"
-	"github.com/pgrun/pgrun/roles/patroni/drift"
-	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )

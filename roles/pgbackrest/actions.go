@@ -7,6 +7,7 @@ import (
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/logs/history"
+	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/internal/status/audit"
 	"github.com/pgrun/pgrun/internal/status/details"
 	"github.com/pgrun/pgrun/modules"
@@ -14,7 +15,6 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/procedure/region/regionstate"
 	"github.com/pgrun/pgrun/roles/internal/procedure/restore"
 	"github.com/pgrun/pgrun/roles/internal/status/backupstatus"
-	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
 )

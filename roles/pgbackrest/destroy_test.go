@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/internal/host/controldata"
-	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
+	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 )
 
 func TestSharedBackupsMustBeTheClustersOwn(t *testing.T) {

@@ -18,6 +18,9 @@ const (
 	internalConns = 8
 )
 
+// plainName matches names that never need quoting.
+var plainName = regexp.MustCompile(`^[A-Za-z0-9_]+$`)
+
 // listableName matches the database names that can be listed in the section [databases]. Other names need quoting.
 // PgBouncer's manual prescribes double quotes, but no version parses them, and only 1.25 and later parse single quotes.
 var listableName = regexp.MustCompile(`^[A-Za-z0-9_.-]+$`)

@@ -7,9 +7,9 @@ import (
 	"net/netip"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/service/alerts"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
-	"github.com/pgrun/pgrun/roles/pgmonitor/alerts"
 	"github.com/pgrun/pgrun/roles/service"
 	"gopkg.in/yaml.v3"
 )

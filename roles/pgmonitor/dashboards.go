@@ -8,7 +8,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/reload"
-	"github.com/pgrun/pgrun/roles/pgmonitor/dashboards"
+	"github.com/pgrun/pgrun/roles/pgmonitor/internal/dashboards"
 	"github.com/pgrun/pgrun/runner"
 )
 

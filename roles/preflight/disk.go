@@ -9,10 +9,10 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/host/diskfree"
+	"github.com/pgrun/pgrun/internal/service/alerts"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/status/diskuse"
-	"github.com/pgrun/pgrun/roles/pgmonitor/alerts"
 	"github.com/pgrun/pgrun/runner"
 )
 

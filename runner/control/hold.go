@@ -9,8 +9,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/wire"
 )
 
 // errHoldTimeout is the error for a pooler that does not respond.

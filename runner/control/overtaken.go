@@ -3,8 +3,8 @@ package control
 import (
 	"context"
 
+	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/wire"
 )
 
 // isLockedOut reports whether this is a check that has found a real run on one of its hosts.

@@ -10,8 +10,8 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/wire"
 )
 
 // errNoOtherHost is the reply when the controller runs on the requesting host and cannot reach any other.
@@ -30,7 +30,7 @@ type responders map[string]responder
 func respondNoOtherHost() ([]byte, error) { return nil, errNoOtherHost }
 
 // startResponse answers a worker's request in the background, so that the receive loop is not blocked.
-func (l *link) startResponse(request wire.Reply) error {
+func (l *link) startResponse(request *wire.Reply) error {
 	take, known := l.responders[request.Ask]
 	if !known {
 		return protocolError("a request for %.20q", request.Ask)

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/change/revision"
+	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/wire"
 )
 
 // beginRevisions records the revisions before the first play that applies roles. So a run that its checks refuse

@@ -13,9 +13,9 @@ import (
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/packages/versions"
+	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/wire"
 )
 
 // findCandidates returns the hosts on which the action is due, sorted by rank and then in inventory order.

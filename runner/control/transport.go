@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/hostcmd"
+	"github.com/pgrun/pgrun/internal/run/local"
 	"github.com/pgrun/pgrun/inventory"
-	"github.com/pgrun/pgrun/modules/local"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/ssh"
 	"github.com/pgrun/pgrun/runner/worker"

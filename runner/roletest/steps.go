@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/run/engine"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/engine"
 )
 
 // Step is a recorded step.

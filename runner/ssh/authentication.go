@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"github.com/pgrun/pgrun/internal/run/openssh"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/ssh/openssh"
 )
 
 // keyOffer holds the keys to try for one login, in order, and the keys that had to be skipped.

@@ -14,9 +14,9 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"github.com/pgrun/pgrun/internal/run/openssh"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/ssh/openssh"
 )
 
 // connectWithRetry opens a connection. It retries if a busy sshd closes the connection before presenting its host key

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/run/openssh"
 	"github.com/pgrun/pgrun/inventory"
-	"github.com/pgrun/pgrun/runner/ssh/openssh"
 )
 
 // ansible_ssh_retries is for a host that cannot be reached, not for one that

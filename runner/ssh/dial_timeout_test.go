@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pgrun/pgrun/runner/ssh/openssh"
+	"github.com/pgrun/pgrun/internal/run/openssh"
 )
 
 // delayedListener is a host that accepts the connection at once, and then responds late.

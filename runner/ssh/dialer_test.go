@@ -17,9 +17,9 @@ import (
 	"golang.org/x/crypto/ssh/agent"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/run/openssh"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/ssh/openssh"
 )
 
 func openError(t *testing.T, d *Dialer, c inventory.Connection) error {

@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"github.com/pgrun/pgrun/internal/run/openssh"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/ssh/openssh"
 )
 
 // pgrun refuses a server that offers only algorithms with SHA-1, and says which

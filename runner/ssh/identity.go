@@ -12,7 +12,7 @@ import (
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/crypto/ssh/agent"
 
-	"github.com/pgrun/pgrun/runner/ssh/openssh"
+	"github.com/pgrun/pgrun/internal/run/openssh"
 )
 
 const maxKeySize = 256 << 10

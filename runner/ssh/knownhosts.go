@@ -16,7 +16,7 @@ import (
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/sys/unix"
 
-	"github.com/pgrun/pgrun/runner/ssh/openssh"
+	"github.com/pgrun/pgrun/internal/run/openssh"
 )
 
 const (

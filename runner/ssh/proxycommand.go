@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pgrun/pgrun/runner/ssh/openssh"
+	"github.com/pgrun/pgrun/internal/run/openssh"
 )
 
 // The delays between closing a ProxyCommand's input and sending it SIGTERM and SIGKILL.

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/run/openssh"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/ssh/openssh"
 )
 
 // relay is a ProxyCommand's script that connects to the test's server.

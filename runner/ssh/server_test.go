@@ -22,8 +22,8 @@ import (
 	skeema "github.com/skeema/knownhosts"
 	"golang.org/x/crypto/ssh"
 
+	"github.com/pgrun/pgrun/internal/run/openssh"
 	"github.com/pgrun/pgrun/inventory"
-	"github.com/pgrun/pgrun/runner/ssh/openssh"
 )
 
 // server is an in-process sshd that really runs commands. Its PATH starts with a directory for the test's programs.

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/run/openssh"
 	"github.com/pgrun/pgrun/inventory"
-	"github.com/pgrun/pgrun/runner/ssh/openssh"
 )
 
 // delay is a proxy that simulates a connection with a long delay. It holds data

@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"github.com/pgrun/pgrun/internal/run/openssh"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/ssh/openssh"
 )
 
 // echoAndClose sends a line to an echoing worker and then ends the worker.

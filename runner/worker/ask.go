@@ -1,15 +1,15 @@
 package worker
 
 import (
-	"sync"
 	"context"
 	"encoding/json"
 	"errors"
+	"sync"
 
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
+	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/wire"
 )
 
 // answers hands each of the controller's answers to the request that waits for it.

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/wire"
 )
 
 func TestALateAnswerIsNotTakenForTheNextRequest(t *testing.T) {

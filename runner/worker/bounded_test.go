@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/guard/override"
+	"github.com/pgrun/pgrun/internal/run/engine"
+	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/engine"
-	"github.com/pgrun/pgrun/runner/wire"
 )
 
 // Every read by a role has a timeout, and the error names what was read.

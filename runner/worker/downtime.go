@@ -5,8 +5,8 @@ import (
 
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/guard/foreign"
+	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/wire"
 )
 
 func (s *session) readDowntime(ctx context.Context) *runner.Downtime {

@@ -5,8 +5,8 @@ import (
 	"encoding/json"
 
 	"github.com/pgrun/pgrun/internal/aws/roster"
+	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/internal/status/record"
-	"github.com/pgrun/pgrun/runner/wire"
 )
 
 // serveInstances reads or writes the host's lists of the EC2 instances in other regions.

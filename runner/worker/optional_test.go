@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/wire"
 )
 
 // unwanted is a role that the host can do without.

@@ -4,8 +4,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/wire"
 )
 
 // drainTimeout is how long the last replies may take to be written.

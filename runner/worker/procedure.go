@@ -9,9 +9,9 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/run/engine"
+	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/engine"
-	"github.com/pgrun/pgrun/runner/wire"
 )
 
 // findRole returns the host's first role that implements T, and its name. The name is "" if there is no such role.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/pgrun/pgrun/internal/change/revision"
 	"github.com/pgrun/pgrun/internal/host/release"
+	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/internal/status/record"
-	"github.com/pgrun/pgrun/runner/wire"
 )
 
 // addAppliedState completes the answer to the setup, which saves every run a round trip.

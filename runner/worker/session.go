@@ -18,10 +18,10 @@ import (
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/internal/pg/walindex"
+	"github.com/pgrun/pgrun/internal/run/engine"
+	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/engine"
-	"github.com/pgrun/pgrun/runner/wire"
 )
 
 // session is a worker's state during one run.

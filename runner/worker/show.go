@@ -5,11 +5,11 @@ import (
 	"os"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/run/engine"
+	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/internal/status/observed"
 	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/engine"
-	"github.com/pgrun/pgrun/runner/wire"
 )
 
 // reportFaults does this host's part of a run's diagnosis. It uses a new session, so that it sees just what

@@ -3,9 +3,9 @@ package worker
 import (
 	"context"
 
+	"github.com/pgrun/pgrun/internal/run/engine"
+	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/engine"
-	"github.com/pgrun/pgrun/runner/wire"
 )
 
 // reportSide replies whether the cluster accepts writes.

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/wire"
 )
 
 // certificateRole returns a role with a step that needs a certificate.

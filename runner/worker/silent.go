@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/wire"
 )
 
 // silenceTimeout is short because the controller has already failed to reach the host.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/runner/wire"
 )
 
 var ownerProcess = regexp.MustCompile(`, process (\d+),`)

@@ -24,10 +24,10 @@ import (
 
 	"github.com/pgrun/pgrun/internal/hostcmd"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
+	"github.com/pgrun/pgrun/internal/run/local"
+	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/modules/local"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/wire"
 )
 
 // Silence is how long a controller may send nothing: three ping intervals.

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/wire"
 )
 
 // scripted is a role with the Apply and the actions of a test.

@@ -32,7 +32,7 @@ func checkExpressionsHaveData(t *testing.T, c *harness.Cluster) {
 	harness.Exec(t, mon.Host, "mkdir", "/etc/grafana")                            // as Grafana's package does
 	c.Site(t, "-l", mon.Name).Want(t, 0)
 
-	harness.Must(t, mon.Copy(t.Context(), harness.RepoPath(t, "roles/pgmonitor/alerts/testdata"), "/root", "told.yml"))
+	harness.Must(t, mon.Copy(t.Context(), harness.RepoPath(t, "internal/service/alerts/testdata"), "/root", "told.yml"))
 	harness.Exec(t, mon.Host, "promtool", "test", "rules", "/root/told.yml")
 
 	expressions := listRuleExpressions(t, mon)

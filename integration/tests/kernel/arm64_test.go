@@ -62,7 +62,7 @@ func listWorkerPackages(t *testing.T) []string {
 		"{{if and .Module .Module.Main (or .TestGoFiles .XTestGoFiles)}}{{.ImportPath}}{{end}}",
 		"./runner/worker", "./roles", "./internal/hostcmd/...")
 	harness.Must(t, err)
-	if !strings.Contains(out, "/modules/local\n") {
+	if !strings.Contains(out, "/internal/run/local\n") {
 		t.Fatalf("the package with the system calls is not among:\n%s", out)
 	}
 	return strings.Fields(out)

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
+	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 )
 
 // Expiry has the options of the command backup that concern the expiry after it, which is a command of its own.

@@ -23,8 +23,8 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/internal/hostcmd/walscan"
 	"github.com/pgrun/pgrun/internal/pg/wal"
+	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 )
 
 // noTimeout leaves it to the gauge when pg_ctl has waited long enough.

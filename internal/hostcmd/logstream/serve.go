@@ -12,8 +12,8 @@ import (
 
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
+	"github.com/pgrun/pgrun/internal/run/local"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/modules/local"
 )
 
 // Command returns the helper command that serves this machine's logs.

@@ -15,8 +15,8 @@ import (
 	"github.com/pgrun/pgrun/internal/guard/partner"
 	"github.com/pgrun/pgrun/internal/guard/plaintext"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
+	"github.com/pgrun/pgrun/internal/run/local"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/modules/local"
 )
 
 // Commands lists the helper commands of this package.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/host/postmaster"
 	"github.com/pgrun/pgrun/internal/pg/wal"
-	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
+	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 )
 
 // Manifest is the file by which pgBackRest knows the directory of an unfinished restore, and goes on by delta.

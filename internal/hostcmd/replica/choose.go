@@ -13,7 +13,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/internal/pg/walindex"
-	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
+	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 )
 
 // Leader is the server that the replica will follow.

@@ -13,9 +13,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/run/local"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/modules/local"
 	"github.com/pgrun/pgrun/roles/internal/deletion"
 )
 

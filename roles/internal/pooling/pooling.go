@@ -4,7 +4,7 @@ package pooling
 import (
 	"time"
 
-	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/balancer"
-	"github.com/pgrun/pgrun/roles/virtual"
+	"github.com/pgrun/pgrun/roles/internal/virtual"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -17,7 +17,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
 	"github.com/pgrun/pgrun/internal/ansible/value"
-	"github.com/pgrun/pgrun/modules/local"
+	"github.com/pgrun/pgrun/internal/run/local"
 )
 
 // task is a test case that runs a module. Each string in want must occur in the JSON result or the error; a string that

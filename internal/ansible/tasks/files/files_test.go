@@ -19,8 +19,8 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/run/local"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/modules/local"
 	"gopkg.in/yaml.v3"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
-	"github.com/pgrun/pgrun/runner/wire"
+	"github.com/pgrun/pgrun/internal/run/wire"
 )
 
 // uploadPart is how much of a fetched file is sent in one round trip.

@@ -13,9 +13,9 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/run/engine"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/engine"
 )
 
 // Runner runs the tasks of all plays of a run on one host.

@@ -15,7 +15,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
-	"github.com/pgrun/pgrun/runner/wire"
+	"github.com/pgrun/pgrun/internal/run/wire"
 )
 
 // store is the part of the controller's files and environment that was sent to the host.

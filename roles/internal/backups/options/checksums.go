@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
-	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 )
 
 // AllowDamage returns the options with which pgBackRest restores these backups, or deletes those before them. From

@@ -5,8 +5,8 @@ import (
 
 	"github.com/pgrun/pgrun/internal/pg/scram"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/reload"
-	"github.com/pgrun/pgrun/roles/patroni/conf"
 )
 
 const readVerifier = `SELECT pg_catalog.json_build_object('is_replica', pg_catalog.pg_is_in_recovery(), 'verifier',

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/internal/consult"
-	"github.com/pgrun/pgrun/roles/patroni/health"
-	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/internal/service/patroni/rest"
+	"github.com/pgrun/pgrun/roles/internal/patroni/health"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -11,13 +11,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/service/naming"
+	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
-	"github.com/pgrun/pgrun/roles/naming"
-	"github.com/pgrun/pgrun/roles/patroni/probe"
-	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/internal/patroni/probe"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )

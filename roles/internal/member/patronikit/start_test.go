@@ -3,7 +3,7 @@ package patronikit
 import (
 	"testing"
 
-	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 )
 
 func snapshotOf(leader string, db1, db2 rest.Node) rest.Snapshot {

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/roles/patroni/rest"
 )
 
 const segmentBytes = 16 << 20

@@ -3,7 +3,7 @@ package settings
 import (
 	"testing"
 
-	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 )
 
 func TestTempLimitLeavesRoomForAnIndexBuild(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/pg/walindex"
+	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
+	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 )
 
 // parseBackups returns a backup for each of F, D and I, whose label is its position from 1. After a |, they are of

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/virtual"
 	"github.com/pgrun/pgrun/roles/service"
-	"github.com/pgrun/pgrun/roles/virtual"
 	"github.com/pgrun/pgrun/runner"
 )
 

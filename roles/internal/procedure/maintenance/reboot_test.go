@@ -3,7 +3,7 @@ package maintenance
 import (
 	"testing"
 
-	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -14,9 +14,9 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/deletion"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
+	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/procedure/census"
 	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/upgradestate"
-	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 

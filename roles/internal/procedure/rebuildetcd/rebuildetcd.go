@@ -16,11 +16,11 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
+	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/procedure/rebuildetcd/rebuildstate"
 	"github.com/pgrun/pgrun/roles/internal/procedure/recoverquorum"
 	"github.com/pgrun/pgrun/roles/internal/status/observe"
-	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 )
 
 // addMember gives paris a running replica, db3.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/guard/override"
+	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/etcd/api"
@@ -18,7 +19,6 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/procedure/imports/importstate"
 	"github.com/pgrun/pgrun/roles/internal/procedure/recoverquorum"
 	"github.com/pgrun/pgrun/roles/internal/procedure/region/regionstate"
-	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
 

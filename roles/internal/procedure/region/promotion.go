@@ -7,13 +7,13 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/pg/wal"
+	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/outage"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/member/settings"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
-	"github.com/pgrun/pgrun/roles/patroni/rest"
 )
 
 // replayTimeout is how long the replay of the last WAL may stand still. No cluster accepts writes meanwhile.

@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"testing"
 
-	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 )
 
 func TestChooseCandidate(t *testing.T) {

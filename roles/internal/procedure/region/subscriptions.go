@@ -9,10 +9,10 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
+	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/procedure/census"
-	"github.com/pgrun/pgrun/roles/patroni/rest"
 )
 
 // tryPublisher logs in to the publisher as the apply worker would, and runs nothing there. The connection string

@@ -7,8 +7,8 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
+	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/procedure/recoverquorum"
-	"github.com/pgrun/pgrun/roles/patroni/conf"
 )
 
 // loseLeader makes db2 the leader of a single cluster and powers it off. It returns the survivor, which runs etcd.

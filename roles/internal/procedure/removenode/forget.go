@@ -7,12 +7,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/service/naming"
+	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/procedure/removenode/removevars"
-	"github.com/pgrun/pgrun/roles/naming"
-	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
 

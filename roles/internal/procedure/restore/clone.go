@@ -11,10 +11,10 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/locales"
 	"github.com/pgrun/pgrun/roles/internal/member/memberwatch"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
+	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/procedure/clone"
 	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
-	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/advice"
-	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )

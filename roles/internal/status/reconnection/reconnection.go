@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/patroni/health"
 	"github.com/pgrun/pgrun/roles/internal/status/memberlogin"
-	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/runner"
 )
 

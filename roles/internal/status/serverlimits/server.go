@@ -19,8 +19,8 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/collation"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/patroni/watchdog"
 	"github.com/pgrun/pgrun/roles/internal/psql"
-	"github.com/pgrun/pgrun/roles/patroni/watchdog"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )

@@ -13,12 +13,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles"
+	"github.com/pgrun/pgrun/roles/internal/patroni/watchdog"
 	"github.com/pgrun/pgrun/roles/internal/status/serverlimits"
-	"github.com/pgrun/pgrun/roles/patroni/rest"
-	"github.com/pgrun/pgrun/roles/patroni/watchdog"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/pgrun/pgrun/internal/status/pgcodes"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/member"
-	"github.com/pgrun/pgrun/roles/patroni/health"
+	"github.com/pgrun/pgrun/roles/internal/patroni/health"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -2,7 +2,7 @@
 package removevars
 
 import (
-	"github.com/pgrun/pgrun/roles/naming"
+	"github.com/pgrun/pgrun/internal/service/naming"
 	"github.com/pgrun/pgrun/runner"
 )
 
