@@ -44,7 +44,8 @@ func updateBundleIndex(ctx context.Context, h modules.Host, c *bundle.Client) er
 
 // predictOffers returns what apt will offer once it has the index: the highest version. Without it, --check and
 // --max-outage would miss the restarts of every upgrade from a bundle.
-func predictOffers(ctx context.Context, r modules.Reader, index bundle.Index, names []string) (map[string]Offer, error) {
+func predictOffers(ctx context.Context, r modules.Reader, index bundle.Index, names []string) (map[string]Offer,
+	error) {
 	installed, err := InstalledPackages(ctx, r)
 	if err != nil {
 		return nil, err
@@ -60,7 +61,8 @@ func predictOffers(ctx context.Context, r modules.Reader, index bundle.Index, na
 		if !slices.Contains(names, p.Name) || offer.Candidate == p.Version {
 			continue
 		}
-		_, err := r.Query(ctx, modules.Command{Argv: []string{"dpkg", "--compare-versions", p.Version, "gt", offer.Candidate}})
+		_, err := r.Query(ctx, modules.Command{Argv: []string{"dpkg", "--compare-versions", p.Version, "gt",
+			offer.Candidate}})
 		if exit, isExit := errors.AsType[*modules.ExitError](err); isExit && exit.Code == 1 {
 			continue
 		}
@@ -89,5 +91,8 @@ func fetchFromBundle(ctx context.Context, h modules.Host, c *bundle.Client, argv
 		return err
 	}
 	files := index.Select(bundle.ParseSimulation(string(result.Stdout)))
-	return c.FetchFiles(ctx, bundle.AptCache, files, func(percent int64) { modules.Status(ctx, "%d %% received", percent) })
+	return c.FetchFiles(ctx, bundle.AptCache, files, func(percent int64) {
+		modules.Status(ctx, "%d %% received",
+			percent)
+	})
 }

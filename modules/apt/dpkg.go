@@ -86,7 +86,8 @@ func InstalledPackages(ctx context.Context, r modules.Reader) (map[string]Packag
 		return nil, err
 	}
 	for _, name := range journal {
-		text, err := modules.ReadOptional(ctx, r, "/var/lib/dpkg/updates/"+name, modules.MaxFile) // a running dpkg may have merged it
+		// a running dpkg may have merged it
+		text, err := modules.ReadOptional(ctx, r, "/var/lib/dpkg/updates/"+name, modules.MaxFile)
 		if err != nil {
 			return nil, err
 		}

@@ -303,5 +303,6 @@ func (p *packagePlan) predictStatus(ctx context.Context, r modules.Reader) (modu
 		fmt.Fprintf(&text, "\nPackage: %s\nStatus: %s ok installed\nVersion: %s\n", name, selection,
 			strings.TrimSuffix(version, "*"))
 	}
-	return modules.Foreseen{Files: map[string]modules.Content{statusPath: {Path: statusPath, Data: []byte(text.String())}}}, nil
+	return modules.Foreseen{Files: map[string]modules.Content{statusPath: {Path: statusPath,
+		Data: []byte(text.String())}}}, nil
 }

@@ -224,7 +224,8 @@ func (m Repository) checkKey() error {
 		return fmt.Errorf("the key of package source %s: %w", m.Name, err)
 	}
 	if want := strings.ToUpper(strings.ReplaceAll(m.Fingerprint, " ", "")); key.Fingerprint != want {
-		return modules.Hint(fmt.Errorf("the key of package source %s has the fingerprint %s, not %s", m.Name, key.Fingerprint, want),
+		return modules.Hint(fmt.Errorf("the key of package source %s has the fingerprint %s, not %s", m.Name,
+			key.Fingerprint, want),
 			"download the key again from its owner, and verify the fingerprint through a separate channel; nothing was written")
 	}
 	return nil

@@ -137,7 +137,8 @@ func aptUpdate(ctx context.Context, h modules.Host, env []string, options ...str
 		"apt-get", "update", "-q", "-o", "Acquire::Retries=2", "-o", "APT::Update::Error-Mode=any",
 	}, options...)
 	run := func() error {
-		_, err := h.Exec(ctx, modules.Command{Argv: argv, Env: slices.Concat(env, aptEnvironment()), Deadline: updateDeadline})
+		_, err := h.Exec(ctx, modules.Command{Argv: argv, Env: slices.Concat(env, aptEnvironment()),
+			Deadline: updateDeadline})
 		return err
 	}
 	err := run()

@@ -32,7 +32,8 @@ func Offers(ctx context.Context, r modules.Reader, names ...string) (map[string]
 	if c := bundle.From(ctx); c != nil && c.Unwritten != nil {
 		return predictOffers(ctx, r, c.Unwritten, names)
 	}
-	result, err := r.Query(ctx, modules.Command{Argv: append([]string{"apt-cache", "policy"}, names...), Env: aptSourceEnv(ctx)})
+	result, err := r.Query(ctx, modules.Command{Argv: append([]string{"apt-cache", "policy"}, names...),
+		Env: aptSourceEnv(ctx)})
 	if err != nil {
 		return nil, fmt.Errorf("querying apt for versions: %w", err)
 	}

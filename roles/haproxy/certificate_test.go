@@ -66,7 +66,8 @@ func TestARunningBalancerGetsAndLosesTLS(t *testing.T) {
 			if err := c.Action(t, "lb1", "haproxy", "restart").Gate(t.Context(), observer); err != nil {
 				t.Errorf("%s: the gate: %v", when, err)
 			}
-			if s, err := c.Action(t, "lb1", "haproxy", "status").Show(t.Context(), observer); err != nil || len(roletest.Faults(s)) > 0 {
+			if s, err := c.Action(t, "lb1", "haproxy", "status").Show(t.Context(), observer); err != nil ||
+				len(roletest.Faults(s)) > 0 {
 				t.Errorf("%s: the status: %v, %v", when, roletest.Faults(s), err)
 			}
 		}

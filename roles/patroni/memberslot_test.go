@@ -15,7 +15,8 @@ func TestOnlyAMembersInvalidatedSlotIsRenewed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(roletest.Faults(status)) != 1 || !strings.HasPrefix(roletest.Faults(status)[0], "the slot db2 on db1 is invalidated") {
+	if len(roletest.Faults(status)) != 1 ||
+		!strings.HasPrefix(roletest.Faults(status)[0], "the slot db2 on db1 is invalidated") {
 		t.Errorf("the faults are %q", roletest.Faults(status))
 	}
 	if steps := apply(t, in, "db1", m, true); len(m.sql) > 0 || !strings.Contains(steps, "slot db2") {

@@ -144,7 +144,7 @@ func TestPublish(t *testing.T) {
 		got.Shared = rest.Shared{}
 		want := rest.Published{
 			REST: runner.HTTP(p.Address, 8008), PostgresPort: 5433, RTO: "fast",
-			RESTPort: 8008, Synchronous: "on", DataDir: "/var/lib/postgresql", Failover: 35 * time.Second,
+			Synchronous: "on", DataDir: "/var/lib/postgresql", Failover: 35 * time.Second,
 		}
 		if ok && got != want {
 			t.Errorf("%s publishes %+v", p.Name, got)

@@ -124,7 +124,8 @@ func TestStatusOfWhatRestoresLeave(t *testing.T) {
 		h.Put(data+"/PG_VERSION", "17")
 		h.Put("/var/lib/postgresql/17/"+x.name+"/PG_VERSION", "17")
 		s, err := c.Action(t, "db1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "db1", "pgbackrest", h))
-		if got := strings.Join(roletest.Faults(s), "\n"); !strings.Contains(got, x.want) || x.want == "" && strings.Contains(got, "orders.") {
+		if got := strings.Join(roletest.Faults(s), "\n"); !strings.Contains(got, x.want) || x.want == "" &&
+			strings.Contains(got, "orders.") {
 			t.Errorf("%s: %q, %v", x.name, got, err)
 		}
 	}

@@ -66,7 +66,8 @@ func TestTimelineOfTheLostClusterIsNotStray(t *testing.T) {
 	})
 	h.Say(strings.Replace(full, `"max":"000000010000000000000009"`, `"max":"000000090000000000000009"`, 1), "pgbackrest", "info")
 	s, err := c.Action(t, "backup1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "backup1", "pgbackrest", h))
-	if err != nil || len(roletest.Faults(s)) > 0 || len(roletest.Causes(s)) != 1 || !strings.Contains(roletest.Causes(s)[0], "restore.yml -e latest=true") {
+	if err != nil || len(roletest.Faults(s)) > 0 || len(roletest.Causes(s)) != 1 ||
+		!strings.Contains(roletest.Causes(s)[0], "restore.yml -e latest=true") {
 		t.Errorf("%q, %q, %v", roletest.Causes(s), roletest.Faults(s), err)
 	}
 }

@@ -201,7 +201,8 @@ func TestStatusOfTheDisks(t *testing.T) {
 		h.Say("90000000000\t/dump\x00", "du")
 		c := inventory(trixieFacts())
 		s, err := c.Action(t, "db1", Name, "status").Show(t.Context(), c.Observer(t, "db1", Name, h))
-		if err != nil || len(roletest.Faults(s)) > 0 || (len(roletest.Causes(s)) > 0) != (want != "") || !strings.HasPrefix(strings.Join(roletest.Causes(s), ""), want) {
+		if err != nil || len(roletest.Faults(s)) > 0 || (len(roletest.Causes(s)) > 0) != (want != "") ||
+			!strings.HasPrefix(strings.Join(roletest.Causes(s), ""), want) {
 			t.Errorf("%d bytes free: %+v, %v", free, s, err)
 		}
 		if strings.Contains(fmt.Sprint(s.Notes), "% full") != (free == 8_000_000_000) {

@@ -15,7 +15,8 @@ func TestStatusReportsAFailedTimerRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(roletest.Faults(s)) != 1 || !strings.Contains(roletest.Faults(s)[0], "The error was: all.yml:1:11: unknown key: see") {
+	if len(roletest.Faults(s)) != 1 ||
+		!strings.Contains(roletest.Faults(s)[0], "The error was: all.yml:1:11: unknown key: see") {
 		t.Errorf("%+v", s)
 	}
 }

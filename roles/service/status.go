@@ -114,11 +114,6 @@ func (s Service) addLeftovers(ctx context.Context, o *runner.Observer, status *r
 	return nil
 }
 
-// Unread returns the fault for a service whose files have changed since it read them.
-func Unread(title string, files []string) string {
-	return observe.DescribeUnread(title, files).Text
-}
-
 // Down returns a status with a fault if the service is not running, and an empty status otherwise.
 func Down(ctx context.Context, o *runner.Observer, title, unit string) (status runner.Status, err error) {
 	return DownAs(ctx, o, title, unit, runner.Finding{})

@@ -17,7 +17,8 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// disk extends modules.Host with the operations that the file modules need. See internal/run/local for their documentation.
+// disk extends modules.Host with the operations that the file modules need. See internal/run/local for their
+// documentation.
 type disk interface {
 	modules.Host
 	Resolve(ctx context.Context, name string) (string, error)

@@ -26,11 +26,6 @@ type Process struct {
 	cpu     int64         // clock ticks that it and its ended children have used
 }
 
-// Named selects the processes of some programs.
-func Named(names ...string) func(Process) bool {
-	return func(p Process) bool { return slices.Contains(names, p.Name) }
-}
-
 func (p Process) isPostgres() bool { return postmaster.IsProgram(p.Name) }
 
 // WithPID selects one process.

@@ -237,11 +237,6 @@ func (g Gate) findLeader(snapshot rest.Snapshot) (name string, f runner.Finding)
 	return name, f
 }
 
-// Quiet returns refusals if someone else has paused Patroni or scheduled a switchover.
-func Quiet(cluster rest.Cluster) []string {
-	return observe.ListTexts(whyNotQuiet(cluster, advice.Say("wait for it, or, "+CancelAdvice("", "switchover"))))
-}
-
 func whyNotQuiet(cluster rest.Cluster, cancel advice.Advice) (findings []runner.Finding) {
 	if cluster.Pause {
 		findings = append(findings, runner.Finding{Code: fault.PatroniPaused}.Cure("Patroni is paused",
@@ -312,9 +307,6 @@ func describeBehind(f runner.Finding, subject string, m, leader rest.Member, sen
 	}
 	return f
 }
-
-// ExtraMember returns the message for a member that is missing from the inventory.
-func ExtraMember(name string) string { return DescribeExtraMember(name).Text }
 
 // DescribeExtraMember returns the finding for a member that the inventory lacks.
 func DescribeExtraMember(name string) runner.Finding {

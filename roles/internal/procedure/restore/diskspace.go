@@ -19,7 +19,6 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
-	"github.com/pgrun/pgrun/roles/internal/status/observe"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -247,12 +246,6 @@ func freeBytesAt(ctx context.Context, r modules.Reader, dir string) (int64, erro
 
 // maxOldDataAge is the age at which the old data that a restore moved aside has probably been forgotten.
 const maxOldDataAge = 7 * 24 * time.Hour
-
-// Leftovers reports directories that restores have left on this host and that take up disk space.
-func Leftovers(ctx context.Context, o *runner.Observer) (faults []string, err error) {
-	findings, err := FindLeftovers(ctx, o)
-	return observe.ListTexts(findings), err
-}
 
 // FindLeftovers is Leftovers for the status.
 func FindLeftovers(ctx context.Context, o *runner.Observer) (faults []runner.Finding, err error) {
