@@ -9,13 +9,12 @@ func acceptAny([]byte) error { return nil }
 
 func TestAskRepeatsAQuestionAfterABadAnswer(t *testing.T) {
 	const hosts = "10.1.0.1,10.1.0.2,10.1.0.3,10.1.0.4,10.1.0.5"
-	released := strings.Join([]string{"referenc", "reference", "10.1.0.1", "10.1.0.5" + hosts[8:], hosts,
+	first := strings.Join([]string{"referenc", "reference", "10.1.0.1", "10.1.0.5" + hosts[8:], hosts,
 		"", "10.1.0.5", "10.1.0.9", "10.1.0", "", "", ""}, "\n")
-	answers := released + strings.Join([]string{"", "orders", "shop", "", "nas", "10.1.0.1", "10.1.0.6", ""}, "\n")
+	answers := first + strings.Join([]string{"", "orders", "shop", "", "nas", "10.1.0.1", "10.1.0.6", ""}, "\n")
 	var out strings.Builder
 	got, err := Ask(strings.NewReader(answers), &out, false, acceptAny)
-	former := Cluster{Topology: "reference", Hosts: hosts, User: "admin", Address: "10.1.0.9", Networks: "10.1.0.0/24"}
-	want := former
+	want := Cluster{Topology: "reference", Hosts: hosts, User: "admin", Address: "10.1.0.9", Networks: "10.1.0.0/24"}
 	want.Name, want.Database, want.Backup.Target = "orders", "shop", "10.1.0.6"
 	if err != nil || got != want {
 		t.Errorf("%+v, %v\n%s", got, err, &out)
@@ -24,9 +23,8 @@ func TestAskRepeatsAQuestionAfterABadAnswer(t *testing.T) {
 		t.Error(text)
 	}
 	for i := range len(answers) {
-		got, err := Ask(strings.NewReader(answers[:i]), &out, false, acceptAny)
-		if isComplete := answers[:i] == released; isComplete != (err == nil) || isComplete && got != former {
-			t.Errorf("the input ends after %q: %+v, %v", answers[:i], got, err)
+		if got, err := Ask(strings.NewReader(answers[:i]), &out, false, acceptAny); err == nil {
+			t.Errorf("the input ends after %q: %+v", answers[:i], got)
 		}
 	}
 }
