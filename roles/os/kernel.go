@@ -129,10 +129,6 @@ func refuseExcessHugePages(ctx context.Context, t *runner.Target, value string) 
 		Next("lower vm.nr_hugepages in os.sysctl")
 }
 
-// formerSysctlFile is where the first release wrote the settings. If it stayed, a key that was since removed from
-// os.sysctl would return at boot.
-const formerSysctlFile = "/etc/sysctl.d/90-pgrun.conf"
-
 // dropMachineSettings omits the settings that a container shares with the whole machine.
 func dropMachineSettings(ctx context.Context, t *runner.Target, values map[string]string) {
 	var left []string

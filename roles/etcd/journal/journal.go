@@ -50,25 +50,6 @@ func parseState(kv api.KeyValue, exists bool, err error) (*runner.Journal, error
 	return stored.Journal, nil
 }
 
-// migrateRestore builds the procedure state for a restore begun by an earlier pgrun release. Such releases stored only
-// the restore's own data, without the fields common to all procedures.
-func migrateRestore(data []byte) (*runner.Journal, error) {
-	var plan struct {
-		Target             string
-		Replaced, Followed bool
-	}
-	err := json.Unmarshal(data, &plan)
-	j := &runner.Journal{Procedure: "restore", Step: "prepare"}
-	j.What = "the cluster is being restored (" + plan.Target + ")"
-	switch {
-	case plan.Followed:
-		j.Step = "finish"
-	case plan.Replaced:
-		j.Step = "restore"
-	}
-	return j, err
-}
-
 // Write stores the procedure state and updates its revision. It fails if the key has changed since j was read, or if j
 // is new and another procedure is open.
 func Write(ctx context.Context, h modules.Host, v *runner.View, j *runner.Journal) error {

@@ -162,21 +162,6 @@ func (s Map) withRemovals(live map[string]any) Map {
 	return s
 }
 
-// legacyParameters returns the parameters that earlier versions of pgrun set cluster-wide without recording them. These
-// parameters are now derived from each host's disk size. A parameter whose value differs from pgrun's former value was
-// set by someone else, and is not returned.
-func legacyParameters(live map[string]any) []string {
-	var names []string
-	parameters := rest.Parameters(live)
-	for name, value := range map[string]string{"max_wal_size": "4GB", "min_wal_size": "512MB",
-		"max_slot_wal_keep_size": "16GB"} {
-		if there, is := parameters[name]; is && rest.Meaning(there) == value {
-			names = append(names, name)
-		}
-	}
-	return names
-}
-
 // Record returns the value to store under RecordKey, which tells later runs that pgrun set these parameters.
 func Record(parameters Map) Map {
 	names := slices.DeleteFunc(member.SortedNames(parameters), func(name string) bool { return parameters[name] == nil })

@@ -19,7 +19,6 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
-	"reflect"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -157,12 +156,7 @@ func Load(ctx context.Context, r modules.Reader, file string) (*Census, error) {
 	if c == nil {
 		return nil, err
 	}
-	for i, d := range c.Databases {
-		// Release 0.4.0 did not mark an unread database. In any other, the query returns a list of libraries.
-		if d.AcceptsConnections() && reflect.ValueOf(d.Content).IsZero() {
-			c.Databases[i].IsUnread = true
-		}
-	}
+	c.markUnread()
 	return c, nil
 }
 
