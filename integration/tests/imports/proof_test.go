@@ -31,6 +31,7 @@ func (m migration) listProofSteps() []step {
 func (m migration) buildForProof(t *testing.T) {
 	m.startSource(t, "max_prepared_transactions = 2")
 	m.source.load(t, "small", "proof")
+	m.source.run(t, "REVOKE pg_read_all_data FROM rds_superuser")
 	m.writeSecret(t, "app", appPassword)
 	m.writeSecret(t, "importer", importerPassword)
 	single := regexp.MustCompile(`(,|\n +) db[23]: \{.*?\}`).ReplaceAllString(threeMembers, "")
@@ -131,9 +132,11 @@ func (m migration) writeToBarredSource(t *testing.T) {
 	m.expect(t, 0, []string{"import-switchover.yml", consent})
 	m.leader(t).wantAnswer(t, triggers, "0")
 	m.source.run(t, "UPDATE stock SET n = 0")
-	m.expect(t, harness.ExitRefused, []string{"import-undo.yml", consent}, "key (id)=(7) differs in n")
+	m.expect(t, harness.ExitRefused, []string{"import-undo.yml", consent}, "public.stock (UPDATE by rdsadmin)")
+	const overwritten = "--extra-vars=ignore=writes"
+	m.expect(t, harness.ExitRefused, []string{"import-undo.yml", overwritten, consent}, "key (id)=(7) differs in n")
 	m.awaitFault(t, "key (id)=(7) differs in n", "import-undo.yml")
-	m.expect(t, 0, []string{"import-undo.yml", "-e", "recopy=true", consent})
+	m.expect(t, 0, []string{"import-undo.yml", "-e", "recopy=true", overwritten, consent})
 	m.source.wantAnswer(t, "SELECT n FROM stock", "1000")
 	m.source.wantAnswer(t, triggers, "0")
 }
