@@ -186,7 +186,8 @@ func (m migration) findLateWrites(t *testing.T) {
 	if strings.Contains(refused.Output(), "visits") {
 		t.Errorf("a replicated row counts as a late write:\n%s", refused.Output())
 	}
-	m.source.run(t, "SET session_replication_role = replica; DELETE FROM visits")
+	m.source.run(t, "DROP TABLE fresh; SELECT lo_unlink(oid) FROM pg_largeobject_metadata WHERE oid <> 5001;"+
+		"SET session_replication_role = replica; DELETE FROM visits")
 	m.run(t, "import-undo.yml", consent).Want(t, harness.ExitRefused).WantMentions(t, "visits (DELETE by postgres)")
 	m.run(t, "import-switchover.yml", consent, finish, "-e", "ignore=writes").Want(t, 0)
 	m.source.wantNoLeftovers(t)

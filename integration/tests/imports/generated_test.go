@@ -13,7 +13,6 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/integration/internal/harness"
-	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // samplesPerImport share one database.
@@ -127,7 +126,11 @@ var withoutMaintain = strings.NewReplacer("MAINTAIN,", "",
 // handOver accepts the views that a refresh changes, and compares all else.
 func (g *generated) handOver(t *testing.T, playbook string, from, to server) {
 	describe := func(s server) []string {
-		return append(lists.Map(s.dump(t), withoutMaintain.Replace), strings.Split(s.run(t, selectUndumped), "\n")...)
+		lines := strings.Split(s.run(t, selectUndumped), "\n")
+		for _, statement := range s.dump(t) {
+			lines = append(lines, withoutMaintain.Replace(statement))
+		}
+		return lines
 	}
 	before := describe(from)
 	r := g.run(t, playbook, consent)

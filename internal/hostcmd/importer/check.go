@@ -10,13 +10,15 @@ import (
 
 // checkStep finds what is in the way of an import that has begun.
 func (t *task) checkStep(ctx context.Context) error {
-	if t.IsHandover && !t.IsReverse {
-		if err := t.checkRoles(ctx); err != nil {
-			return err
-		}
-	}
 	if !t.IsHandover {
 		return t.forAll((*link).checkCopy)(ctx)
+	}
+	first := t.checkRoles
+	if t.IsReverse { // a rollback would overwrite what was written on the source
+		first = t.forAll(func(l *link, ctx context.Context) error { return l.forward().refuseUnfenced(ctx) })
+	}
+	if err := first(ctx); err != nil {
+		return err
 	}
 	if err := t.forAll((*link).checkCopy, (*link).announceVerification, (*link).checkWriters, (*link).checkOutage,
 		(*link).checkSettings)(ctx); err != nil {
@@ -25,8 +27,8 @@ func (t *task) checkStep(ctx context.Context) error {
 	if err := t.checkNewDatabases(ctx); err != nil {
 		return err
 	}
-	if t.IsReverse { // a rollback would overwrite such writes
-		return t.forAll(func(l *link, ctx context.Context) error { return l.forward().refuseUnfenced(ctx) })(ctx)
+	if t.IsReverse {
+		return nil
 	}
 	if err := t.forAll((*link).checkRestrictions, (*link).checkFunctions)(ctx); err != nil {
 		return err

@@ -178,15 +178,22 @@ func (c *rightsComparison) compareInventory(plan rightsPlan) (additions, conflic
 			widened[r.String()] = ""
 		}
 	}
+	additions = c.sortAdditions(extra, plan.sent, widened)
+	return additions, conflicts, widened
+}
+
+// sortAdditions returns the rights that only the new cluster has. It adds those of the source's roles to widened.
+func (c *rightsComparison) sortAdditions(extra, sent rights, widened facts) (additions []string) {
+	declared := c.Inventory.listRights()
 	for r := range extra {
 		isGrant := r.Kind == kindMembership || r.Kind == kindPrivilege
 		switch {
-		case isGrant && declared.has(r) && (r.Role == "" || plan.sent.has(roleRight(r.Role))):
+		case isGrant && declared.has(r) && (r.Role == "" || sent.has(roleRight(r.Role))):
 			widened[r.String()] = ""
 		case r.Kind != kindFlag && (declared.has(r) || c.isReserved(r.Role) && r.Role != clusterSuperuser &&
 			r.Kind != kindRole):
 			additions = append(additions, r.String())
 		}
 	}
-	return additions, conflicts, widened
+	return additions
 }
