@@ -47,7 +47,9 @@ func (e *Engine) maskBothSides(before, after string) (string, string) {
 		old = hideSimilarLines(old, kept, starts, !isWrittenByPgrun(before))
 	}
 	if old != "" {
-		old = config.HideByKey(old, anotherValue, func(line string) bool { return kept[line] || strings.Contains(line, anotherValue) })
+		old = config.HideByKey(old, anotherValue, func(line string) bool {
+			return kept[line] || strings.Contains(line, anotherValue)
+		})
 	}
 	return old, masked
 }

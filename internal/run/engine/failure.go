@@ -135,7 +135,8 @@ func (e *Engine) Fail(ctx context.Context, role, action, step string, err error)
 	}
 	failure := e.Failure(Cause(ctx, err))
 	if failure.Kind != runner.KindInterrupted {
-		e.Tell(runner.Event{Event: runner.EventStep, Role: role, Action: action, Step: step, State: runner.Failed, Failure: failure})
+		e.Tell(runner.Event{Event: runner.EventStep, Role: role, Action: action, Step: step, State: runner.Failed,
+			Failure: failure})
 	}
 	return failure
 }

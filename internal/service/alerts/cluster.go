@@ -26,10 +26,12 @@ func leaderAlerts() []Alert {
 			Expression: `sum by (cluster) ({__name__=~"patroni_(primary|master|standby_leader)"} or 0 * up{job="patroni"}) < 1`,
 			Summary:    "{{ $labels.cluster }} has no leader",
 			Meaning:    "No client can write. The failover is overdue, unless patroni.rto is safe (83 s) or wide (150 s).",
-			Runbook: "Run `pgrun status`. If etcd has no leader, bring its members back first. If Patroni is paused, run `pgrun resume.yml`. " +
+			Runbook: "Run `pgrun status`. If etcd has no leader, bring its members back first. If Patroni is paused, run " +
+				"`pgrun resume.yml`. " +
 				"If it does not run, `pgrun site.yml` starts it. Otherwise `pgrun logs --service patroni` shows why " +
 				"no replica takes over. " +
-				"If the former leader's disk is full, make room there. Only if that takes too long, force a failover, which loses the commits that the new leader has not received: " +
+				"If the former leader's disk is full, make room there. Only if that takes too long, force a failover, which " +
+				"loses the commits that the new leader has not received: " +
 				"`patronictl -c /etc/patroni/config.yml failover --candidate MEMBER`, as root on a database host.",
 		},
 		{
@@ -40,10 +42,12 @@ func leaderAlerts() []Alert {
 			Summary: "{{ $labels.cluster }} has {{ $value }} leaders",
 			Meaning: "Two servers accept writes, and what clients write to one of them will be lost.",
 			Runbook: "`patronictl -c /etc/patroni/config.yml list`, as root on a database host, shows the right leader. " +
-				"On the other host, stop Patroni at once (`systemctl stop patroni`), and PostgreSQL if it still runs (`pkill -INT -o -x postgres`). " +
+				"On the other host, stop Patroni at once (`systemctl stop patroni`), and PostgreSQL if it still runs (`pkill " +
+				"-INT -o -x postgres`). " +
 				"Save what was written there: it is deleted when Patroni starts again. If `pgrun status` reports that the " +
 				"archive has another server's timeline, follow its advice. " +
-				"If Patroni is paused, run `pgrun resume.yml`. Then start Patroni on the stopped host (`systemctl start patroni`), and when the list shows that host, run `pgrun reinit.yml -e host=NAME`.",
+				"If Patroni is paused, run `pgrun resume.yml`. Then start Patroni on the stopped host (`systemctl start " +
+				"patroni`), and when the list shows that host, run `pgrun reinit.yml -e host=NAME`.",
 		},
 		{
 			Name: "FailsafeMode", Severity: Critical, For: 2 * time.Minute,
@@ -63,13 +67,15 @@ func leaderAlerts() []Alert {
 		},
 		{
 			Name: "WatchdogNotArmed", Severity: Warning, For: 5 * time.Minute,
-			Expression: `(sum by (cluster, instance) (node_watchdog_info{state="inactive"} unless on (cluster, instance) node_watchdog_info{state="active"})` +
+			Expression: `(sum by (cluster, instance) (node_watchdog_info{state="inactive"} unless on (cluster, instance) ` +
+				`node_watchdog_info{state="active"})` +
 				` * on (cluster, instance) ` + isPrimary + ` unless on (cluster) patroni_is_paused == 1) > 0`,
 			Summary: "The leader {{ $labels.instance }} has no watchdog that would stop it",
 			Meaning: "If Patroni hangs there, PostgreSQL may keep accepting writes while another member is the leader.",
 			Runbook: "Look for `watchdog` in `pgrun logs -l {{ $labels.instance }} --service patroni --since 7d`. " +
 				"Run `pgrun site.yml`, which lets Patroni use the device.",
-			Needs: "This alert needs node_exporter 1.8 or later, which Debian 13 has. On Debian 12, Ubuntu 22.04 and Ubuntu 24.04 it never fires: " +
+			Needs: "This alert needs node_exporter 1.8 or later, which Debian 13 has. On Debian 12, Ubuntu 22.04 and Ubuntu " +
+				"24.04 it never fires: " +
 				"there only `pgrun site.yml` warns of a leader that does not use its watchdog.",
 		},
 		{
@@ -138,12 +144,14 @@ func replicationAlerts() []Alert {
 		},
 		{
 			Name: "SlotRetainsWAL", Severity: Warning, For: 10 * time.Minute,
-			Expression: `max by (cluster, instance, slot_name) (pg_slot_retained_bytes / pg_slot_limit_bytes` + ofLeader + `) > 0.5`,
+			Expression: `max by (cluster, instance, slot_name) (pg_slot_retained_bytes / pg_slot_limit_bytes` + ofLeader +
+				`) > 0.5`,
 			Summary: "The slot {{ $labels.slot_name }} on {{ $labels.instance }} retains {{ $value | humanizePercentage " +
 				"}} of its WAL limit",
 			Meaning: "The slot's consumer is disconnected or far behind. At the limit (max_slot_wal_keep_size) the slot " +
 				"is lost, and a replica must be reinitialized.",
-			Runbook: "Bring the replica back. If nobody reads from the slot any more, drop it: `SELECT pg_drop_replication_slot('{{ $labels.slot_name }}')`. " +
+			Runbook: "Bring the replica back. If nobody reads from the slot any more, drop it: `SELECT " +
+				"pg_drop_replication_slot('{{ $labels.slot_name }}')`. " +
 				"For a replica that is permanently gone, run `pgrun remove-node.yml -e host=NAME`. " +
 				"Keep a slot that begins with `pgrun_import`: `pgrun status` on the importing cluster has the cause.",
 		},

@@ -61,7 +61,8 @@ func (i Interface) Reaches(address netip.Addr) bool {
 // Broadcasts reports whether an address is the network or broadcast address of one of the interface's IPv4 networks.
 func (i Interface) Broadcasts(address netip.Addr) bool {
 	return slices.ContainsFunc(i.Networks, func(n netip.Prefix) bool {
-		return address.Is4() && n.Contains(address) && n.Bits() < 31 && (address == n.Masked().Addr() || !n.Contains(address.Next()))
+		return address.Is4() && n.Contains(address) && n.Bits() < 31 &&
+			(address == n.Masked().Addr() || !n.Contains(address.Next()))
 	})
 }
 

@@ -43,7 +43,9 @@ func Restart(ctx context.Context, t *runner.Target, unit modules.Restart) error 
 	}
 	// The handover and the restart form one step, because a step always runs to completion. An interrupted run therefore
 	// cannot leave keepalived or Pacemaker stopped.
-	return t.Ensure(ctx, modules.Func{Name: unit.String(), Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+	return t.Ensure(ctx, modules.Func{Name: unit.String(), Find: func(
+		ctx context.Context, r modules.Reader,
+	) (*modules.Change, error) {
 		change, err := unit.Check(ctx, r)
 		if err != nil || change == nil {
 			return change, err

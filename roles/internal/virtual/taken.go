@@ -38,7 +38,8 @@ func (w Wanted) Device(v *runner.View, interfaces []Interface, address netip.Add
 
 // RefuseTaken refuses virtual IPs that this host cannot use, or that another machine has. The function ours reports
 // whether it was keepalived or Pacemaker that assigned an address to this host.
-func (w Wanted) RefuseTaken(ctx context.Context, t *runner.Target, interfaces []Interface, ours func(netip.Addr) bool) error {
+func (w Wanted) RefuseTaken(ctx context.Context, t *runner.Target, interfaces []Interface,
+	ours func(netip.Addr) bool) error {
 	if err := w.refuseOther(ctx, t); err != nil {
 		return err
 	}

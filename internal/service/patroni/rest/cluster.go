@@ -91,7 +91,8 @@ func (m Member) Copies() bool { return m.State == creatingReplica }
 // Streams reports whether a replica is up and receiving WAL. Patroni before 3.0.4 does not report "streaming", so the
 // leader's WAL senders are checked too.
 func (m Member) Streams(senders []Sender) bool {
-	return m.State == "streaming" || m.State == "running" && slices.Contains(senders, Sender{Name: m.Name, State: "streaming"})
+	return m.State == "streaming" ||
+		m.State == "running" && slices.Contains(senders, Sender{Name: m.Name, State: "streaming"})
 }
 
 // Lag is how far a replica is behind, in bytes; -1 means unknown.

@@ -39,7 +39,8 @@ func (s Stanza) openArchive(r Querier, c Client, system string) archive {
 }
 
 // Lacking returns the files that are in no repository. system is the cluster's system identifier.
-func (s Stanza) Lacking(ctx context.Context, r modules.Reader, c Client, system string, files []string) ([]string, error) {
+func (s Stanza) Lacking(ctx context.Context, r modules.Reader, c Client, system string, files []string,
+) ([]string, error) {
 	a, listed := s.openArchive(r, c, system), map[string]bool{}
 	for _, file := range files {
 		below := "" // history files are at the top level
@@ -55,7 +56,9 @@ func (s Stanza) Lacking(ctx context.Context, r modules.Reader, c Client, system 
 		listed[below] = true
 	}
 	return slices.DeleteFunc(slices.Clone(files), func(file string) bool {
-		return slices.ContainsFunc(a.names, func(name string) bool { return name == file || strings.HasPrefix(name, file+"-") })
+		return slices.ContainsFunc(a.names, func(name string) bool {
+			return name == file || strings.HasPrefix(name, file+"-")
+		})
 	}), nil
 }
 
@@ -180,7 +183,8 @@ func LastArchived(ctx context.Context, r modules.Reader, c Client) (last time.Ti
 
 func (a *archive) runRepoCommand(ctx context.Context, repository int, command, path string, options ...string) (string,
 	error) {
-	args := slices.Concat([]string{fmt.Sprintf("--repo=%d", repository), ioTimeout}, options, []string{strings.TrimSuffix(path, "/")})
+	args := slices.Concat([]string{fmt.Sprintf("--repo=%d", repository), ioTimeout}, options,
+		[]string{strings.TrimSuffix(path, "/")})
 	result, err := a.Query(ctx, a.client.Command(time.Minute, command, args...))
 	if err != nil {
 		return "", Explain(err)

@@ -72,7 +72,8 @@ func (c Client) Env() []string {
 
 // Command returns a pgBackRest command for the stanza.
 func (c Client) Command(deadline time.Duration, command string, args ...string) modules.Command {
-	return modules.Command{Argv: append([]string{"pgbackrest", command, "--stanza=" + c.Stanza}, args...), Env: c.Env(), User: c.User(), Deadline: deadline}
+	return modules.Command{Argv: append([]string{"pgbackrest", command, "--stanza=" + c.Stanza}, args...), Env: c.Env(),
+		User: c.User(), Deadline: deadline}
 }
 
 // The pgBackRest error codes that pgrun handles.

@@ -15,7 +15,8 @@ import (
 // Gap returns the first WAL segment that no repository has although later segments exist, or "" if there is no gap. It
 // also returns when the preceding segment was archived. PostgreSQL treats a gap as the end of the archive, so a restore
 // would silently stop there. The last argument is the timeline that the restore follows, or 0 for the newest.
-func (s Stanza) Gap(ctx context.Context, r modules.Reader, c Client, from Backup, timeline int) (missing string, until time.Time, err error) {
+func (s Stanza) Gap(ctx context.Context, r modules.Reader, c Client, from Backup, timeline int,
+) (missing string, until time.Time, err error) {
 	return s.GapBefore(ctx, r, c, from, timeline, Limit{})
 }
 

@@ -122,9 +122,12 @@ func (s *Stanza) mergeRepo(number int, from Stanza) {
 			s.Archive = append(s.Archive, known)
 		}
 	}
-	s.Backups = append(s.Backups, slices.DeleteFunc(from.Backups, func(b Backup) bool { return b.Database.Repository != number })...)
-	s.Systems = append(s.Systems, slices.DeleteFunc(from.Systems, func(known System) bool { return known.Repository != number })...)
-	s.Repositories = append(s.Repositories, slices.DeleteFunc(from.Repositories, func(known State) bool { return known.Number != number })...)
+	s.Backups = append(s.Backups, slices.DeleteFunc(from.Backups,
+		func(b Backup) bool { return b.Database.Repository != number })...)
+	s.Systems = append(s.Systems, slices.DeleteFunc(from.Systems,
+		func(known System) bool { return known.Repository != number })...)
+	s.Repositories = append(s.Repositories, slices.DeleteFunc(from.Repositories,
+		func(known State) bool { return known.Number != number })...)
 	s.Status.Lock.Backup.Held = s.Status.Lock.Backup.Held || from.Status.Lock.Backup.Held
 }
 

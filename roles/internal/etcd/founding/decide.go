@@ -115,7 +115,8 @@ func (q Question) runningCluster() (Decision, bool) {
 		if err != nil {
 			return refusalDecision(runner.Refusing("%w", err)), true
 		}
-		return Decision{Verdict: Join, InitialCluster: cluster, Why: "the cluster has a quorum and waits for " + q.Me.Name}, true
+		return Decision{Verdict: Join, InitialCluster: cluster,
+			Why: "the cluster has a quorum and waits for " + q.Me.Name}, true
 	}
 	return Decision{}, false
 }

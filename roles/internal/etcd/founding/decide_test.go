@@ -102,8 +102,10 @@ func TestDecide(t *testing.T) {
 			why: "does not list db1 yet"},
 		"record of another cluster": {q: Question{Record: "c0"}, db2: healthy(etcdtest.Three("db2", "db3")),
 			want: refuse, why: "db1 (according to its membership record) belongs to cluster c0, but db2 belongs to cluster c1"},
-		"two clusters":                     {db2: healthy(etcdtest.Three()), db3: Evidence{Condition: Healthy, ClusterID: "c2"}, want: refuse, why: "two etcd clusters"},
-		"an extra member that never began": {db2: healthy(append(etcdtest.Three("db2", "db3"), api.Member{ID: 0xabc, PeerURLs: []string{"http://10.9.9.9:2380"}})), want: refuse, why: "etcdctl member remove abc"},
+		"two clusters": {db2: healthy(etcdtest.Three()), db3: Evidence{Condition: Healthy,
+			ClusterID: "c2"}, want: refuse, why: "two etcd clusters"},
+		"an extra member that never began": {db2: healthy(append(etcdtest.Three("db2", "db3"), api.Member{ID: 0xabc,
+			PeerURLs: []string{"http://10.9.9.9:2380"}})), want: refuse, why: "etcdctl member remove abc"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			q := c.q
@@ -133,7 +135,8 @@ func TestSoleMemberBootstrapsAtOnce(t *testing.T) {
 // Two members without data must never bootstrap different clusters, whatever each sees of the third member.
 func TestDecideNeverBootstrapsTwoClusters(t *testing.T) {
 	third := []Evidence{
-		{}, {Condition: noData, announcement: announcement{Founders: all}}, {Condition: noData, announcement: announcement{Founders: firsts}}, {Condition: foreign},
+		{}, {Condition: noData, announcement: announcement{Founders: all}}, {Condition: noData,
+			announcement: announcement{Founders: firsts}}, {Condition: foreign},
 		{Condition: Forming, ClusterID: "c1", Listed: etcdtest.Three()},
 		{Condition: NoQuorum, ClusterID: "c1", Listed: etcdtest.Three("db1", "db2", "db3")},
 		{Condition: Healthy, ClusterID: "c1", Listed: etcdtest.Three("db3")},

@@ -24,7 +24,8 @@ const (
 // Take waits until this host holds its cluster's maintenance lock. The returned context is canceled when the lock is
 // lost. Among hosts that arrive at the same time with --local, the lowest rank goes first. The string argument names
 // the lock's purpose in messages.
-func Take(ctx context.Context, t *runner.Target, etcd api.Client, what string, rank int) (context.Context, runner.Turn, error) {
+func Take(ctx context.Context, t *runner.Target, etcd api.Client, what string, rank int,
+) (context.Context, runner.Turn, error) {
 	if len(etcd.Endpoints) == 0 {
 		return nil, runner.Turn{}, runner.Refusing("cluster %s has no host in the group etcd", t.Cluster).
 			Because("the maintenance lock needs etcd")

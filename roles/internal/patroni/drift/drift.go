@@ -194,7 +194,9 @@ func reloadStep(x memberState, changed *bool) modules.Module {
 // editedRules reports a hand-edited pg_hba.conf in check mode. It compares the file with the rules in Patroni's current
 // configuration rather than with the inventory's, because this run may be about to change the rules.
 func editedRules(x memberState) modules.Module {
-	return modules.Func{Name: "pg_hba.conf", Find: func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
+	return modules.Func{Name: "pg_hba.conf", Find: func(
+		ctx context.Context, reader modules.Reader,
+	) (*modules.Change, error) {
 		now, _ := modules.Now(reader)
 		has, err := conf.Read(ctx, now)
 		if errors.Is(err, fs.ErrNotExist) { // another step has reported this

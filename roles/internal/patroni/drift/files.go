@@ -69,7 +69,8 @@ func (x *memberState) keepNewer(ctx context.Context, reader modules.Reader) erro
 	if len(x.Newer) == 0 {
 		return nil
 	}
-	result, err := reader.Query(ctx, modules.Command{Argv: append([]string{"stat", "--dereference", "--format", "%.6Z %n", "--"}, x.Newer...)})
+	result, err := reader.Query(ctx, modules.Command{Argv: append([]string{"stat", "--dereference", "--format",
+		"%.6Z %n", "--"}, x.Newer...)})
 	if err != nil {
 		return err
 	}

@@ -101,7 +101,8 @@ func parseRules(content string) []string {
 // SharedMemoryNames returns the settings that must not be lower on a replica than
 // on its leader.
 func SharedMemoryNames() []string {
-	return []string{"max_connections", "max_worker_processes", "max_wal_senders", "max_prepared_transactions", "max_locks_per_transaction"}
+	return []string{"max_connections", "max_worker_processes", "max_wal_senders", "max_prepared_transactions",
+		"max_locks_per_transaction"}
 }
 
 // sameRules compares the live pg_hba.conf with the wanted rules.

@@ -78,7 +78,8 @@ func (g Guard) refuseRebuild(ctx context.Context, t *runner.Target) error {
 
 // refuseUnknownData refuses to start Patroni if this host has data but etcd has no cluster: the first member to start
 // would become the leader, and its data may not be the newest. It does not apply if Patroni is already running.
-func (g Guard) refuseUnknownData(ctx context.Context, t *runner.Target, here string, beingMade bool, paths postgres.Paths) error {
+func (g Guard) refuseUnknownData(ctx context.Context, t *runner.Target, here string, beingMade bool,
+	paths postgres.Paths) error {
 	unit, err := t.Unit(ctx, conf.Unit)
 	if err != nil || conf.Runs(unit) {
 		return err

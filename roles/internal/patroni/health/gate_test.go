@@ -20,7 +20,8 @@ func healthyScene() scene {
 		{Name: "db2", Role: "replica", State: "streaming", Timeline: 3},
 		{Name: "db3", Role: "replica", State: "streaming", Timeline: 3, Lag: 100},
 	}}
-	v := scene{rest.Snapshot{Clusters: map[string]rest.Cluster{}, Nodes: map[string]rest.Node{}, Silent: map[string]error{}}}
+	v := scene{rest.Snapshot{Clusters: map[string]rest.Cluster{}, Nodes: map[string]rest.Node{},
+		Silent: map[string]error{}}}
 	for _, m := range c.Members {
 		n := rest.Node{State: "running", Role: "replica", ServerVersion: 170011, Timeline: 3}
 		n.Patroni.Version = "4.0.7"
@@ -203,7 +204,8 @@ func withUnreachable(v scene, name string) scene {
 
 // A refusal caused by a host that is gone can be recognized as such, and has the same message.
 func TestRefusalBecauseOfAHostThatIsGone(t *testing.T) {
-	for cause, gone := range map[error]bool{&modules.NoAnswerError{Within: 4}: true, errors.New("connection refused"): false} {
+	for cause, gone := range map[error]bool{&modules.NoAnswerError{Within: 4}: true,
+		errors.New("connection refused"): false} {
 		v := healthyScene()
 		v.Silent["db2"] = cause
 		g := Gate{Members: []string{"db1", "db2", "db3"}}

@@ -53,7 +53,9 @@ func Versions(snapshot rest.Snapshot) []string { return observe.ListTexts(FindMi
 
 // FindMixedVersions is Versions for the status.
 func FindMixedVersions(snapshot rest.Snapshot) (findings []runner.Finding) {
-	names := slices.DeleteFunc(slices.Sorted(maps.Keys(snapshot.Nodes)), func(name string) bool { return snapshot.Nodes[name].ServerVersion == 0 })
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(snapshot.Nodes)), func(name string) bool {
+		return snapshot.Nodes[name].ServerVersion == 0
+	})
 	for _, name := range names {
 		n, first := snapshot.Nodes[name], snapshot.Nodes[names[0]]
 		if n.ServerVersion != first.ServerVersion || n.Patroni.Version != first.Patroni.Version {

@@ -54,7 +54,8 @@ func TestRemovalIsRefused(t *testing.T) {
 			"db2").withMember("db3", func(m *rest.Member) { m.State = "stopped" }), strict: 1,
 			want: "without db2 there are 0 replicas"},
 	} {
-		got := strings.Join(Removal{Departing: c.departing, Stay: c.stay, Snapshot: c.view.Snapshot, Strict: c.strict}.Refusals(), "; ")
+		got := strings.Join(Removal{Departing: c.departing, Stay: c.stay, Snapshot: c.view.Snapshot,
+			Strict: c.strict}.Refusals(), "; ")
 		if c.want == "" && got != "" || !strings.Contains(got, c.want) {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}

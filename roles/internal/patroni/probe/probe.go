@@ -149,7 +149,8 @@ func (p *Probe) psqlCommand(e Endpoint, text string) modules.Command {
 func (p *Probe) psqlScript(e Endpoint, text string) modules.Script {
 	return modules.Script{
 		Bin: p.Server.Bin + "/psql", Major: p.Server.Major,
-		Remote: fmt.Sprintf("host=%s port=%s user=%s passfile='%s' connect_timeout=%d target_session_attrs=read-write application_name=pgrun",
+		Remote: fmt.Sprintf("host=%s port=%s user=%s passfile='%s' connect_timeout=%d target_session_attrs=read-write "+
+			"application_name=pgrun",
 			e.Hosts, e.Ports, postgres.Probe, p.File, int((e.writeTimeout() - time.Second).Seconds())),
 		Text: text,
 	}

@@ -142,7 +142,9 @@ func (w *Watch) isCutOff(ctx context.Context, r modules.Reader, e Endpoint) bool
 // That reduces the load, because probing one endpoint starts several psql processes a second.
 func outermostEndpoints(all []Endpoint) []Endpoint {
 	return slices.DeleteFunc(slices.Clone(all), func(e Endpoint) bool {
-		return !e.Pooled && slices.ContainsFunc(all, func(other Endpoint) bool { return other.Pooled && other.Hosts == e.Hosts })
+		return !e.Pooled && slices.ContainsFunc(all, func(other Endpoint) bool {
+			return other.Pooled && other.Hosts == e.Hosts
+		})
 	})
 }
 

@@ -63,12 +63,14 @@ func (a Asked) Ensure(ctx context.Context, t *runner.Target) error {
 		}
 		return err
 	}
-	rule := `# Written by pgrun.` + "\n" + `KERNEL=="` + path.Base(a.Device) + `", OWNER="` + postgres.Superuser + `", MODE="0600"` + "\n"
+	rule := `# Written by pgrun.` + "\n" + `KERNEL=="` + path.Base(a.Device) + `", OWNER="` + postgres.Superuser +
+		`", MODE="0600"` + "\n"
 	if err := t.Ensure(ctx, modules.File{Path: rulesPath, Content: rule, Attributes: modules.Root(0o644)}); err != nil {
 		return err
 	}
 	if from == softdog {
-		if err := t.Ensure(ctx, modules.File{Path: unitPath, Content: unitText, Attributes: modules.Root(0o644)}, modules.Service{Name: unit}); err != nil {
+		if err := t.Ensure(ctx, modules.File{Path: unitPath, Content: unitText, Attributes: modules.Root(0o644)},
+			modules.Service{Name: unit}); err != nil {
 			return err
 		}
 	}
@@ -77,7 +79,9 @@ func (a Asked) Ensure(ctx context.Context, t *runner.Target) error {
 
 // ensureOwner makes postgres the owner of the device. The udev rule does not cover a device that already existed.
 func (a Asked) ensureOwner() modules.Module {
-	return modules.Func{Name: "watchdog " + a.Device, Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+	return modules.Func{Name: "watchdog " + a.Device, Find: func(
+		ctx context.Context, r modules.Reader,
+	) (*modules.Change, error) {
 		stat, err := r.Lstat(ctx, a.Device)
 		if errors.Is(err, fs.ErrNotExist) { // expected in check mode; otherwise Patroni reports it
 			return nil, nil

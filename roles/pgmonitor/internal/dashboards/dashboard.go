@@ -46,8 +46,8 @@ func (d Dashboard) JSON() (string, error) {
 		panels[i] = p.toObject(i)
 	}
 	page := object{
-		"uid": "pgrun-" + d.Name, "title": d.Title, "tags": []string{"pgrun"}, "schemaVersion": 39, "editable": false, "refresh": "30s",
-		"time": object{"from": "now-3h", "to": "now"}, "panels": panels,
+		"uid": "pgrun-" + d.Name, "title": d.Title, "tags": []string{"pgrun"}, "schemaVersion": 39, "editable": false,
+		"refresh": "30s", "time": object{"from": "now-3h", "to": "now"}, "panels": panels,
 		"templating": object{"list": []object{templateVariable("cluster", "label_values(up, cluster)"),
 			templateVariable("instance", `label_values(up{cluster=~"$cluster"}, instance)`)}},
 		"description": checksumPrefix + placeholder,
