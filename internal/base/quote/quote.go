@@ -1,7 +1,12 @@
 // Package quote quotes words for a shell and names for SQL.
 package quote
 
-import "strings"
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"unicode"
+)
 
 // Shell returns a word in single quotes.
 func Shell(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }
@@ -25,4 +30,30 @@ func Literal(text string) string {
 		return "E" + strings.ReplaceAll(quoted, `\`, `\\`)
 	}
 	return quoted
+}
+
+// ShownIdentifier is Identifier for a statement that a message shows.
+func ShownIdentifier(name string) string { return Shown(Identifier(name)) }
+
+var quotedName = regexp.MustCompile(`(?:"[^"]*")+`)
+
+// Shown returns SQL without string literals in a form that a message can hold, and that still names the same objects. A
+// quoted name gets Unicode escapes for what a terminal would obey or hide, for blanks at which a line may be wrapped or
+// joined, and for backticks, which mark a command.
+func Shown(sql string) string {
+	return quotedName.ReplaceAllStringFunc(sql, func(name string) string {
+		isOdd := func(c rune) bool { return c == '`' || !unicode.IsPrint(c) }
+		if !strings.ContainsFunc(name, isOdd) && !strings.Contains(name, "  ") {
+			return name
+		}
+		escaped := []byte("U&")
+		for _, c := range name {
+			if isOdd(c) || c == ' ' || c == '\\' {
+				escaped = fmt.Appendf(escaped, `\+%06X`, c)
+			} else {
+				escaped = append(escaped, string(c)...)
+			}
+		}
+		return string(escaped)
+	})
 }

@@ -18,3 +18,16 @@ func TestShellReadsTheWordBack(t *testing.T) {
 		}
 	}
 }
+
+func TestShownSQLKeepsItsNames(t *testing.T) {
+	for sql, want := range map[string]string{
+		`ALTER TABLE s."Größe a" ALTER "x""y\"`: `ALTER TABLE s."Größe a" ALTER "x""y\"`,
+		`ALTER SEQUENCE "a"."two  s"`:           `ALTER SEQUENCE "a".U&"two\+000020\+000020s"`,
+		"DROP OWNED BY \"a`\"\"b\\\"":           `DROP OWNED BY U&"a\+000060""b\+00005C"`,
+		"\"\x1b\n\u00a0\"":                      `U&"\+00001B\+00000A\+0000A0"`,
+	} {
+		if got := Shown(sql); got != want {
+			t.Errorf("%q: got %s, want %s", sql, got, want)
+		}
+	}
+}

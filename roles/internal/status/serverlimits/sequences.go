@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/psql"
@@ -93,14 +94,14 @@ func (r *report) checkSequence(database string, s sequence) {
 		f.Hinders, f.Harm = runner.Writes, "inserts that need the sequence "+name+" fail"
 		what = "the sequence " + name + " has no numbers left"
 	}
-	widen := journald.Clean("ALTER SEQUENCE " + s.Name + " AS bigint NO MAXVALUE")
+	widen := quote.Shown("ALTER SEQUENCE " + s.Name + " AS bigint NO MAXVALUE")
 	if s.IsDescending {
 		widen = strings.TrimSuffix(widen, "MAXVALUE") + "MINVALUE"
 	}
 	cure := advice.Say("once all columns with its numbers are bigint, ").Add(psql.RunIn(r.Host, database, widen))
 	if s.Table != "" { // no command for the superuser: a rewrite calls functions that the owner has written
 		cure = advice.Say("have the owner change all columns with its numbers to bigint: " +
-			journald.Clean("ALTER TABLE "+s.Table+" ALTER "+s.Column+" TYPE bigint") + "; then ").
+			quote.Shown("ALTER TABLE "+s.Table+" ALTER "+s.Column+" TYPE bigint") + "; then ").
 			Add(psql.RunIn(r.Host, database, widen))
 	}
 	r.addFault(f, what, "A change of a column's type locks and rewrites its table.", cure)

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/status/pgcodes"
 	"github.com/pgrun/pgrun/roles/internal/journald"
@@ -122,7 +123,7 @@ func (x *examination) examineIdentity(ctx context.Context) {
 		Code: fault.SessionErrors, Object: name, Hinders: runner.Writes, Harm: "updates of the table " + name + " fail",
 	}
 	alter := psql.RunIn(x.Host, x.suspect.Database, "SET lock_timeout TO '2s'",
-		journald.Clean("ALTER TABLE "+table.Name+" REPLICA IDENTITY FULL"))
+		quote.Shown("ALTER TABLE "+table.Name+" REPLICA IDENTITY FULL"))
 	x.addFault(f, "the table "+name+" is published, but has no replica identity", "",
 		advice.Say("to identify its rows by all columns, ").Add(alter).
 			Say("; or give it a primary key, or remove it from the publication"))

@@ -7,7 +7,6 @@ import (
 	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/fault"
-	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/psql"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -60,7 +59,7 @@ func (x *examination) isRoleListed() bool {
 }
 
 func (x *examination) adviseAlterRole(how string) advice.Advice {
-	return psql.RunIn(x.Host, "postgres", journald.Clean("ALTER ROLE "+quote.Identifier(x.suspect.Role)+" "+how))
+	return psql.RunIn(x.Host, "postgres", "ALTER ROLE "+quote.ShownIdentifier(x.suspect.Role)+" "+how)
 }
 
 func (x *examination) checkDenial(live login) {

@@ -10,6 +10,7 @@ import (
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -69,9 +70,13 @@ func (h roleDependency) describeObjects(names []string) string {
 	if h.Kind == owns {
 		what = "owns"
 	}
-	where := " in the database " + h.Database
+	where := " in the database " + journald.Clean(h.Database)
 	if h.Database == "" {
 		where = " that all databases share"
+	}
+	names = slices.Clone(names)
+	for i, name := range names {
+		names[i] = journald.Clean(name)
 	}
 	if n := h.Count - len(names); len(names) > 0 && n > 0 {
 		names = append(names, fmt.Sprintf("%d more", n))
@@ -80,7 +85,7 @@ func (h roleDependency) describeObjects(names []string) string {
 	if h.Count == 1 {
 		noun = "object"
 	}
-	text := fmt.Sprintf("%s %s %d %s%s", h.Role, what, h.Count, noun, where)
+	text := fmt.Sprintf("%s %s %d %s%s", journald.Clean(h.Role), what, h.Count, noun, where)
 	if len(names) > 0 {
 		text += " (" + strings.Join(names, ", ") + ")"
 	}
@@ -138,13 +143,14 @@ func (w *Wanted) adviseRelease(held []roleDependency) (steps []string) {
 		ownsMore := slices.ContainsFunc(held, func(other roleDependency) bool {
 			return other.Role == h.Role && other.Database == h.Database && other.Kind == owns
 		})
-		purpose, statements := "to revoke the role's privileges", "`DROP OWNED BY "+quote.Identifier(h.Role)+"`"
+		purpose, statements := "to revoke the role's privileges", "`DROP OWNED BY "+quote.ShownIdentifier(h.Role)+"`"
 		if ownsMore {
 			purpose = "to transfer the role's objects and then revoke its privileges"
 			statements = fmt.Sprintf("`REASSIGN OWNED BY %s TO %s` and then %s",
-				quote.Identifier(h.Role), w.chooseHeir(h.Database), statements)
+				quote.ShownIdentifier(h.Role), w.chooseHeir(h.Database), statements)
 		}
-		step := fmt.Sprintf("%s, connect to database %q and run %s", purpose, cmp.Or(h.Database, "postgres"), statements)
+		database := quote.ShownIdentifier(cmp.Or(h.Database, "postgres"))
+		step := fmt.Sprintf("%s, connect to database %s and run %s", purpose, database, statements)
 		steps = lists.AppendNew(steps, step)
 	}
 	return steps
@@ -155,7 +161,7 @@ func (w *Wanted) adviseRelease(held []roleDependency) (steps []string) {
 func (w *Wanted) chooseHeir(database string) string {
 	for _, db := range w.Databases {
 		if db.Name == database && db.Owner != "" && db.Owner != Superuser {
-			return quote.Identifier(db.Owner)
+			return quote.ShownIdentifier(db.Owner)
 		}
 	}
 	return "NEW_OWNER"

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/postgres/internal/tuning"
 	"github.com/pgrun/pgrun/runner"
@@ -264,10 +265,10 @@ func (e Extension) refuseCreation(database string) error {
 func (e Extension) adviseByHand(database string) string {
 	in := ""
 	if e.Schema != "" {
-		in = " SCHEMA " + quoteIdent(e.Schema)
+		in = " SCHEMA " + quote.ShownIdentifier(e.Schema)
 	}
 	return "or, if you trust those roles, connect as postgres to the database " + database +
-		" and run `CREATE EXTENSION " + quoteIdent(e.Name) + in + " CASCADE`"
+		" and run `CREATE EXTENSION " + quote.ShownIdentifier(e.Name) + in + " CASCADE`"
 }
 
 // needsRestartFirst reports whether an extension is configured for preloading but the server has not restarted since.

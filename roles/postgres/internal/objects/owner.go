@@ -7,6 +7,7 @@ import (
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/journald"
 )
 
 // describeOwnerChanges returns a warning for each database that is about to get another owner, while its objects keep
@@ -40,9 +41,11 @@ func (d Database) describeObjectsLeft(former string, held []roleDependency) stri
 	if countOwned(d.Name) == 0 {
 		return ""
 	}
+	fromTo := quote.ShownIdentifier(former) + " TO " + quote.ShownIdentifier(d.Owner)
+	former = journald.Clean(former)
 	text := fmt.Sprintf("the database %s goes to %s, but its former owner %s keeps %d objects in it: %[2]s may not use "+
-		"them, and %[3]s may no longer create any in the schema public. To move them, run `REASSIGN OWNED BY %[5]s TO "+
-		"%[6]s` in %[1]s", d.Name, d.Owner, former, countOwned(d.Name), quote.Identifier(former), quote.Identifier(d.Owner))
+		"them, and %[3]s may no longer create any in the schema public. To move them, run `REASSIGN OWNED BY %[5]s` "+
+		"in %[1]s", d.Name, d.Owner, former, countOwned(d.Name), fromTo)
 	if others := countOwned("") - 1; others > 0 {
 		text += fmt.Sprintf("; that also moves the %d other databases or tablespaces of %s", others, former)
 	}

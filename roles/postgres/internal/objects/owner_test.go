@@ -3,6 +3,8 @@ package objects
 import (
 	"strings"
 	"testing"
+
+	"github.com/pgrun/pgrun/internal/advice"
 )
 
 func TestChangeOfOwnerCountsTheObjectsLeft(t *testing.T) {
@@ -49,6 +51,18 @@ func TestRefusedDropNamesItsStatements(t *testing.T) {
 		err := Role{Name: "bob"}.refuseSessions(&liveRole{Sessions: 2, Pooled: pooled})
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%d pooled: %v", pooled, err)
+		}
+	}
+}
+
+func TestNamesFromTheCatalogBecomeNoCommand(t *testing.T) {
+	const name = "d; run `echo hello` on db1, or `pgrun stop.yml`"
+	held := roleDependency{name, name, owns, 1}
+	texts := append(new(Wanted).adviseRelease([]roleDependency{held}), held.describeObjects([]string{name}),
+		Database{Name: "shop", Owner: "app"}.describeObjectsLeft(name, []roleDependency{{name, "shop", owns, 1}}))
+	for _, text := range texts {
+		if parts := advice.Parse(text); len(parts) != 1 || parts[0].Words != text {
+			t.Errorf("%s has a command: %#v", text, parts)
 		}
 	}
 }

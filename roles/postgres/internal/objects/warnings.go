@@ -8,7 +8,6 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/quote"
-	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
 // unmanagedRolesWarning returns a warning about database roles that are not in the inventory, so that forgotten logins
@@ -147,7 +146,7 @@ func (w *Wanted) unusableWarnings(live *liveCluster, own []Role) []string {
 	for _, role := range own {
 		if there := live.Roles[role.Name]; there != nil && there.Ended {
 			list = append(list, fmt.Sprintf("the password of the role %s, which Patroni or pgrun uses, has expired: "+
-				"run ALTER ROLE %s VALID UNTIL 'infinity'", role.Name, quoteIdent(role.Name)))
+				"run ALTER ROLE %s VALID UNTIL 'infinity'", role.Name, quote.ShownIdentifier(role.Name)))
 		}
 	}
 	for _, role := range withoutAbsent(w.Roles) {
@@ -171,12 +170,12 @@ func (d Database) unusableWarnings(live *liveDatabase) []string {
 	}
 	if live.Limit != nil && *live.Limit == 0 {
 		list = append(list, fmt.Sprintf("only superusers can connect to the database %s: its connection limit is 0. ALTER "+
-			"DATABASE %s CONNECTION LIMIT -1 removes the limit", d.Name, quoteIdent(d.Name)))
+			"DATABASE %s CONNECTION LIMIT -1 removes the limit", d.Name, quote.ShownIdentifier(d.Name)))
 	}
 	if live.Barred && (d.Owner == "" || d.Owner == live.Owner) && !d.managesConnect(live.Owner) {
 		list = append(list, fmt.Sprintf("%s owns the database %s but cannot connect to it: run GRANT CONNECT ON DATABASE "+
 			"%s TO %s, or add the connect privilege to the database's grants in the inventory", live.Owner, d.Name,
-			quoteIdent(d.Name), quoteIdent(live.Owner)))
+			quote.ShownIdentifier(d.Name), quote.ShownIdentifier(live.Owner)))
 	}
 	return list
 }
@@ -197,19 +196,9 @@ func (l *liveDatabase) whyClosed(name string) string {
 			"then run site.yml to create an empty one", name)
 	case l.Closed:
 		return fmt.Sprintf("nobody can connect to the database %s: it allows no connections. ALTER DATABASE %s "+
-			"ALLOW_CONNECTIONS true allows them again", name, quoteIdent(name))
+			"ALLOW_CONNECTIONS true allows them again", name, quote.ShownIdentifier(name))
 	}
 	return ""
-}
-
-var plainName = regexp.MustCompile(`^[a-z_][a-z0-9_]*$`)
-
-// quoteIdent quotes a name for an SQL statement in a message.
-func quoteIdent(name string) string {
-	if plainName.MatchString(name) {
-		return name
-	}
-	return quote.Identifier(name)
 }
 
 // listClosed returns the databases that accept no connections, as their owners may decide.

@@ -90,14 +90,14 @@ func TestUnusableObjectsAreReported(t *testing.T) {
 		{"of use", plain, liveDatabase{Owner: "app", Limit: limit(-1)}, liveRole{Login: true}, ""},
 		{"limited", plain, liveDatabase{Owner: "app", Limit: limit(1)}, liveRole{Login: true}, ""},
 		{"limit 0", plain, liveDatabase{Owner: "app", Limit: limit(0)}, liveRole{}, "only superusers can connect to the " +
-			"database app: its connection limit is 0. ALTER DATABASE app CONNECTION LIMIT -1 removes the limit"},
+			`database app: its connection limit is 0. ALTER DATABASE "app" CONNECTION LIMIT -1 removes the limit`},
 		{"half dropped", plain, liveDatabase{Owner: "app", Limit: limit(-2)}, liveRole{}, "nobody can connect to the " +
 			"database app: DROP DATABASE was interrupted. Drop it again, then run site.yml to create an empty one"},
 		{"closed", plain, liveDatabase{Owner: "app", Closed: true}, liveRole{}, "nobody can connect to the database app: " +
-			"it allows no connections. ALTER DATABASE app ALLOW_CONNECTIONS true allows them again"},
+			`it allows no connections. ALTER DATABASE "app" ALLOW_CONNECTIONS true allows them again`},
 		{"without its owner", plain, liveDatabase{Owner: "app", Barred: true}, liveRole{}, "app owns the database app but " +
-			"cannot connect to it: run GRANT CONNECT ON DATABASE app TO app, or add the connect privilege to the database's " +
-			"grants in the inventory"},
+			`cannot connect to it: run GRANT CONNECT ON DATABASE "app" TO "app", or add the connect privilege ` +
+			"to the database's grants in the inventory"},
 		{"another owner is due", plain, liveDatabase{Owner: "old", Barred: true}, liveRole{}, ""},
 		{"the grant is due", "databases: [{name: app, grants: [{to: public, database: [CONNECT]}]}]",
 			liveDatabase{Owner: "app", Barred: true}, liveRole{}, ""},
@@ -126,7 +126,7 @@ func TestExpiredOwnPasswordsAreReported(t *testing.T) {
 	live := &liveCluster{Roles: map[string]*liveRole{Replicator: {Ended: true}}}
 	got := parseSection(t, "{}").unusableWarnings(live, patronisRoles())
 	if len(got) != 1 || got[0] != "the password of the role replicator, which Patroni or pgrun uses, has expired: "+
-		"run ALTER ROLE replicator VALID UNTIL 'infinity'" {
+		`run ALTER ROLE "replicator" VALID UNTIL 'infinity'` {
 		t.Errorf("%q", got)
 	}
 }
@@ -146,15 +146,6 @@ func TestClosedDatabasesAreNotQueried(t *testing.T) {
 	}
 	if err := s.locked["open"]; err != nil {
 		t.Error(err)
-	}
-}
-
-// Operators paste the statements from messages.
-func TestNamesInStatements(t *testing.T) {
-	for name, want := range map[string]string{"app": "app", "my-app": `"my-app"`, `a"b`: `"a""b"`, "App": `"App"`} {
-		if got := quoteIdent(name); got != want {
-			t.Errorf("%s: %s", name, got)
-		}
 	}
 }
 
