@@ -54,14 +54,12 @@ func TestProcessesShareThePoolOfAnyName(t *testing.T) {
 	}
 }
 
-// Sizes that were valid while only plain names counted stay so.
 func TestSizesWithAnyName(t *testing.T) {
 	for _, c := range []struct{ section, name, want string }{
 		{"pool_size: 85", "Shop-DB", ""},
-		{"pool_size: 170", "Shop-DB", "warning: pool_size: 170 connections for each of 2 databases are more than"},
-		{"pool_size: 171", "Shop-DB", "problem: pool_size: 171 connections for each of 2 databases are more than"},
+		{"pool_size: 86", "Shop-DB", "problem: pool_size: 86 connections for each of 2 databases are more than"},
 		{"processes: 14", "my shop", ""},
-		{"processes: 18", "my shop", "warning: processes: 18 processes are too many, since every process needs a connection"},
+		{"processes: 18", "my shop", "problem: processes: 18 processes are too many, since every process needs a connection"},
 		{"", "pgbouncer", "warning: : clients cannot reach the database pgbouncer"},
 	} {
 		got := strings.Join(withDatabase(c.section, c.name).Validate(t, "db1", "pgbouncer").Lines(), "\n")

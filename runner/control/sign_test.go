@@ -108,9 +108,9 @@ func TestRequestsForCertificatesAreBounded(t *testing.T) {
 		answer    string // the last frame that the host receives about it
 		cut       string
 	}{
-		"claimed":      {signing, applied, []string{ask}, `{"kind":"sign"},"body":`, ""},
+		"claimed":      {signing, applied, []string{ask}, `{"number":0},"body":`, ""},
 		"not claimed":  {signing, applied, []string{other}, `"failed":"not claimed"`, ""},
-		"too many":     {signing, applied, []string{ask, ask}, `{"kind":"sign"},"body":`, "more than 1 requests"},
+		"too many":     {signing, applied, []string{ask, ask}, `{"number":0},"body":`, "more than 1 requests"},
 		"long":         {signing, applied, []string{long}, "", "a request for a certificate of"},
 		"nobody signs": {oneHost, onePlay, []string{ask}, "", "an unexpected request for a certificate"},
 	} {
