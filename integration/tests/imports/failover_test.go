@@ -5,6 +5,7 @@ package imports
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -110,5 +111,15 @@ func (m migration) chooseCluster(t *testing.T) {
 	m.run(t, "import-switchover.yml", finish, consent).Want(t, 0)
 	m.source.wantNoLeftovers(t)
 	m.leader(t).wantNoLeftovers(t)
+	m.acceptLostCommits(t)
 	m.CheckHealthy(t)
+}
+
+// acceptLostCommits follows the advice about the switchovers that this test has kept from the replicas.
+func (m migration) acceptLostCommits(t *testing.T) {
+	status := m.run(t, "status").Want(t, harness.ExitRefused).WantMentions(t, "[commits-lost]")
+	advised := regexp.MustCompile(`run on (\w+):\s+sudo (rm -r \S+)`)
+	for _, found := range advised.FindAllStringSubmatch(status.Stdout, -1) {
+		harness.Exec(t, m.Host(found[1]), "sh", "-c", found[2])
+	}
 }
