@@ -58,6 +58,12 @@ func leaderAlerts() []Alert {
 			Runbook: "Run `pgrun status`, and bring etcd's members back: " +
 				"`pgrun logs --service etcd`, then `pgrun site.yml`.",
 		},
+	}
+}
+
+// readinessAlerts returns the alerts for what would spoil the next failover.
+func readinessAlerts() []Alert {
+	return []Alert{
 		{
 			Name: "PatroniPaused", Severity: Warning, For: 30 * time.Minute,
 			Expression: `max by (cluster) (patroni_is_paused) > 0`,
