@@ -101,7 +101,8 @@ func TestValidateInFront(t *testing.T) {
 		{password, nil, ""},
 		{"", nil, "problem: password: is missing"},
 		{password, []string{"poolers"}, "problem: : lb1 is in the group poolers, but neither in balancers nor in postgres"},
-		{"{" + password + ", pool_size: 41}", nil, "problem: pool_size: 41 connections for each of 2 databases"}, // (200 - 22 - 2 * 8) / 2 databases / 2 poolers
+		// (200 - 22 - 2 * 8) / 2 databases / 2 poolers
+		{"{" + password + ", pool_size: 41}", nil, "problem: pool_size: 41 connections for each of 2 databases"},
 		{"{" + password + ", pool_size: 40}", nil, ""},
 	} {
 		cluster := inFront(t, c.section)

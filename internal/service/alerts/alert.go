@@ -64,7 +64,8 @@ func Of(clusters ...Cluster) []Alert {
 		addresses, backups = append(addresses, c.addressAlerts()...),
 			append(backups, c.addClusterLabel(c.unlessStandby(c.backupAlerts()))...)
 	}
-	list := slices.Concat(leaderAlerts(), readinessAlerts(), replicationAlerts(), synchronousAlerts(), serverAlerts(), storageAlerts(),
+	list := slices.Concat(leaderAlerts(), readinessAlerts(), replicationAlerts(), synchronousAlerts(), serverAlerts(),
+		storageAlerts(),
 		etcdAlerts(), clientAlerts(),
 		addresses, hostAlerts(), maintenanceAlerts(), backups, standbyAlerts())
 	list = excludeMatching(list, "on (cluster) "+standbyLeader, "NoWriterBehindBalancer")

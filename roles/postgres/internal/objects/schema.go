@@ -53,7 +53,8 @@ func (s Schema) ensureStep(v *catalogCache, db Database) modules.Module {
 			return nil, runner.Refusing("the schema %s of the database %s belongs to %s, and pgrun does not transfer it to "+
 				"a superuser", s.Name, db.Name, live.Owner).
 				Because("the scripts of extensions would then trust the functions in it").
-				Next("review its objects, and run `ALTER SCHEMA %s OWNER TO %s`", quote.ShownIdentifier(s.Name), quote.ShownIdentifier(s.Owner))
+				Next("review its objects, and run `ALTER SCHEMA %s OWNER TO %s`",
+					quote.ShownIdentifier(s.Name), quote.ShownIdentifier(s.Owner))
 		}
 		return sqlChange(v.Server, describeNewOwner(object, "has a different owner", live.Owner, s.Owner), db.Name,
 			"ALTER SCHEMA :\"name\" OWNER TO :\"owner\";\n", values), nil
