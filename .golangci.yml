@@ -70,14 +70,14 @@ linters:
         leaves:
           list-mode: lax
           files:
-            - "${base-path}/internal/advice/**"
+            - "${base-path}/advice/**"
             - "${base-path}/internal/base/**"
             - "${base-path}/internal/consult/**"
             - "${base-path}/internal/fault/**"
             - "${base-path}/internal/gauge/**"
             - "${base-path}/internal/pg/**"
           allow:
-            - github.com/pgrun/pgrun/internal/advice
+            - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal/base
             - github.com/pgrun/pgrun/internal/consult
             - github.com/pgrun/pgrun/internal/fault
@@ -91,7 +91,7 @@ linters:
           list-mode: lax
           files: ["${base-path}/internal/host/**", "${base-path}/internal/packages/**", "!$test"]
           allow:
-            - github.com/pgrun/pgrun/internal/advice
+            - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal/base
             - github.com/pgrun/pgrun/internal/consult
             - github.com/pgrun/pgrun/internal/fault
@@ -112,7 +112,7 @@ linters:
             - "${base-path}/internal/status/**"
             - "!$test"
           allow:
-            - github.com/pgrun/pgrun/internal/advice
+            - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal/base
             - github.com/pgrun/pgrun/internal/consult
             - github.com/pgrun/pgrun/internal/fault
@@ -177,7 +177,7 @@ linters:
           allow:
             - github.com/pgrun/pgrun/internal/run/local$
             - github.com/pgrun/pgrun/internal/run/moduletest$
-            - github.com/pgrun/pgrun/internal/advice
+            - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal/base
             - github.com/pgrun/pgrun/internal/consult
             - github.com/pgrun/pgrun/internal/fault
@@ -192,7 +192,7 @@ linters:
           list-mode: lax
           files: ["${base-path}/runner/*.go", "!$test"]
           allow:
-            - github.com/pgrun/pgrun/internal/advice
+            - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal/base
             - github.com/pgrun/pgrun/internal/consult
             - github.com/pgrun/pgrun/internal/fault
@@ -207,7 +207,7 @@ linters:
           list-mode: lax
           files: ["${base-path}/internal/run/wire/**", "${base-path}/runner/report/**", "${base-path}/internal/run/engine/**"]
           allow:
-            - github.com/pgrun/pgrun/internal/advice
+            - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal/base
             - github.com/pgrun/pgrun/internal/consult
             - github.com/pgrun/pgrun/internal/fault
@@ -263,7 +263,7 @@ linters:
           list-mode: lax
           files: ["${base-path}/roles/**", "${base-path}/internal/service/**", "!$test"]
           allow:
-            - github.com/pgrun/pgrun/internal/advice
+            - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal/base
             - github.com/pgrun/pgrun/internal/consult
             - github.com/pgrun/pgrun/internal/fault
@@ -290,7 +290,7 @@ linters:
             - github.com/pgrun/pgrun/internal/service
             - github.com/pgrun/pgrun/internal/run/local$
             - github.com/pgrun/pgrun/internal/run/moduletest$
-            - github.com/pgrun/pgrun/internal/advice
+            - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal/base
             - github.com/pgrun/pgrun/internal/consult
             - github.com/pgrun/pgrun/internal/fault

@@ -7,7 +7,7 @@ ARCHES  ?= amd64 arm64
 # No path of this machine is in a binary, and the commit is: who builds the same
 # commit with the same Go gets the same bytes.
 BUILD    = $(GO) build -buildvcs=auto -ldflags "-s -w"
-SOURCES := go.mod go.sum $(shell find *.go command config internal inventory modules playbooks roles runner -type f \
+SOURCES := go.mod go.sum $(shell find *.go advice command config internal inventory modules playbooks roles runner -type f \
              -not -path '*/testdata/*' -not -name '*_test.go' 2>/dev/null)
 LAB     := bin/lab
 

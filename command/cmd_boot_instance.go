@@ -303,7 +303,7 @@ type runLog struct{ *instance }
 
 func (l runLog) Event(e runner.Event) {
 	if e.Failure != nil && l.failure == "" {
-		l.failure = strings.TrimPrefix(fmt.Sprintf("%s %s: %s", e.Role, e.Step, e.Failure.Error), " : ")
+		l.failure = strings.TrimPrefix(fmt.Sprintf("%s %s: %s", e.Role, e.Step, e.Failure.Error()), " : ")
 	}
 	if e.Step == runner.StepDiagnosis && e.State == runner.Failed && l.failure == "" {
 		l.failure = e.Why

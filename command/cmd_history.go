@@ -6,6 +6,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/command/internal/historyreport"
 	"github.com/pgrun/pgrun/command/internal/window"
 	"github.com/pgrun/pgrun/internal/logs/history"
@@ -71,7 +72,7 @@ func (p *program) showHistory(c *cli.Context, run statusRun) error {
 	collector := historyreport.NewCollector(run.period, time.Now)
 	control.Run(c.Context, run.plan, control.Operator{Report: collector.Event})
 	var reports []historyreport.Report
-	isSeen, failures := map[string]bool{}, map[string]bool{}
+	isSeen, failures := map[string]bool{}, map[advice.Kind]bool{}
 	for _, host := range run.plan.Hosts {
 		if name := run.plan.Cluster(host); !isSeen[name] {
 			isSeen[name], reports = true, append(reports, collector.Build(name, run.plan.Peers(name), run.plan.IsAllowed))

@@ -18,6 +18,7 @@ import (
 	"github.com/urfave/cli/v2"
 	"gopkg.in/yaml.v3"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/inventory"
@@ -213,7 +214,7 @@ func (p *program) executePlan(ctx context.Context, plan *control.Plan, shown rep
 	shown.Event(summary.Recap())
 	if err := shown.Close(); err != nil {
 		fmt.Fprintf(p.stderr, "pgrun: %v\n", err)
-		summary.Kinds[runner.KindInternal] = true
+		summary.Kinds[advice.KindInternal] = true
 	}
 	if code := report.ExitCode(summary.Kinds, summary.Check && summary.Changed()); code != report.ExitOK {
 		return exitCode(code)

@@ -12,12 +12,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/command/internal/access"
 	"github.com/pgrun/pgrun/command/internal/connstring"
 	"github.com/pgrun/pgrun/command/internal/sitecheck"
 	"github.com/pgrun/pgrun/command/internal/statuspage"
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/internal/logs/history"
@@ -353,7 +353,7 @@ func (p *program) prepareDriftCheck(c *cli.Context, o control.Options) (*control
 // reportDrift runs site.yml in check mode and reports how many steps would change on each host.
 func reportDrift(ctx context.Context, site *control.Plan, emit func(runner.Event)) {
 	summary := control.Run(ctx, site, control.Operator{Report: func(e runner.Event) {
-		if e.Failure != nil && e.Failure.Kind != runner.KindUnreachable { // the status run already reported unreachable hosts
+		if e.Failure != nil && e.Failure.Kind != advice.KindUnreachable { // the status run already reported unreachable hosts
 			emit(e)
 		}
 	}})
@@ -362,7 +362,7 @@ func reportDrift(ctx context.Context, site *control.Plan, emit func(runner.Event
 			f := runner.Finding{Code: fault.ConfigurationDrift}.Cure(
 				fmt.Sprintf("%s of %s would change this host", report.Count(n, "step"), sitePlaybook),
 				advice.Say("to see the changes, ").Run(sitePlaybook, "--check", "--diff"))
-			emit(runner.Event{Event: runner.EventStatus, Host: host, State: runner.Failed, Why: f.Text, Finding: f})
+			emit(runner.Event{Event: runner.EventStatus, Host: host, State: runner.Failed, Why: f.String(), Finding: f})
 		}
 	}
 }

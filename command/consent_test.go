@@ -14,6 +14,7 @@ import (
 
 	"github.com/creack/pty"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/logs/history"
 	"github.com/pgrun/pgrun/internal/status/details"
 	"github.com/pgrun/pgrun/modules"
@@ -59,7 +60,7 @@ func showLostData(context.Context, *runner.Observer) (runner.Status, error) {
 	if !isDataLost.Load() {
 		return runner.Status{}, nil
 	}
-	lost := runner.Finding{Text: "the data is lost: run `pgrun restore.yml -e latest=true`"}
+	lost := runner.Finding{}.Cure("the data is lost", advice.Run("restore.yml", "-e", "latest=true"))
 	return runner.Status{Findings: []runner.Finding{lost}}, nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/run/moduletest"
 	"github.com/pgrun/pgrun/modules"
@@ -77,7 +78,7 @@ func TestFileRefusesNonRegularFiles(t *testing.T) {
 		h := fake.New()
 		arrange(h)
 		_, err := modules.File{Path: "/etc/x", Content: "a"}.Check(context.Background(), h)
-		var hint *modules.HintError
+		var hint *advice.Problem
 		if err == nil || !strings.Contains(err.Error(), name) || !errors.As(err, &hint) {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/pgrun/pgrun/advice"
 )
 
 // Module is one piece of wanted state. Check returns the change needed to reach that state, or nil if the machine is
@@ -63,22 +65,12 @@ func LastLines(text string, count int) string {
 	return strings.Join(lines[max(0, len(lines)-count):], "\n")
 }
 
-// HintError is an error with advice for the operator.
-type HintError struct {
-	Err  error
-	Hint string
-}
-
-func (e *HintError) Error() string { return e.Err.Error() }
-
-func (e *HintError) Unwrap() error { return e.Err }
-
-// Hint adds advice to an error. It returns nil if err is nil.
+// Hint adds advice to an error, as advice.Problem.Hint does. It returns nil if err is nil. See advice.Format.
 func Hint(err error, format string, args ...any) error {
 	if err == nil {
 		return nil
 	}
-	return &HintError{Err: err, Hint: fmt.Sprintf(format, args...)}
+	return advice.From(err).Hint(advice.Format(format, args...))
 }
 
 // LeftError is returned when a change was not made but the run can continue. The machine is unchanged, and the step

@@ -6,11 +6,12 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
 )
 
 // Until polls for a condition. Met returns "" if the condition holds, and otherwise describes what is still missing.
-// Polling continues after an error from Met, unless the error was created by Hopeless or runner.Refuse.
+// Polling continues after an error from Met, unless the error was created by Hopeless or is a refusal.
 type Until struct {
 	Name string
 	// For completes "waiting for", as in "the replica's copy to end". Without it, the screen says "waiting until" and the
@@ -76,7 +77,7 @@ func Wait(ctx context.Context, h Host, m Until) error {
 
 func (m Until) checkCondition(ctx context.Context, r Reader) (string, error) {
 	missing, err := m.Met(ctx, r)
-	if end := (*hopelessError)(nil); errors.As(err, &end) {
+	if endsWait(err) {
 		return "", err
 	}
 	if err != nil {
@@ -93,7 +94,7 @@ func (m Until) stillMissing(ctx context.Context, r Reader) (string, error) {
 		return missing, err
 	}
 	err = m.Failed(ctx, r)
-	if end := (*hopelessError)(nil); errors.As(err, &end) {
+	if endsWait(err) {
 		return "", err
 	}
 	if err != nil {
@@ -151,4 +152,8 @@ func Pause(ctx context.Context, d time.Duration) error {
 	case <-time.After(d):
 		return nil
 	}
+}
+
+func endsWait(err error) bool {
+	return errors.As(err, new(*hopelessError)) || errors.Is(err, advice.KindRefused)
 }

@@ -1,6 +1,9 @@
 package runner
 
-import "github.com/pgrun/pgrun/modules"
+import (
+	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/modules"
+)
 
 // State is the outcome of a step.
 type State string
@@ -67,7 +70,7 @@ type Event struct {
 	// Impact is set in a cluster event.
 	Impact Impact `json:"impact,omitzero"`
 	Record Record `json:"record,omitzero"`
-	// Finding classifies a fault on its way to the diagnosis. It is not printed.
+	// Finding has the parts of Why, and classifies a fault on its way to the diagnosis. It is not printed.
 	Finding Finding `json:"finding,omitzero"`
 	// Cluster names the watched cluster when a monitor host reports a fault in it.
 	// `pgrun status --output json` sets it on every event.
@@ -90,29 +93,35 @@ type Event struct {
 	Hosts map[string]Counts `json:"hosts,omitempty"`
 }
 
-// The kinds of failures, with their exit codes.
-const (
-	KindFailed      = "failed"      // 2
-	KindUnreachable = "unreachable" // 3
-	KindLocked      = "locked"      // 5
-	KindRefused     = "refused"     // 6
-	KindInterrupted = "interrupted" // 130
-	KindInternal    = "internal"    // 1
-)
+// Problem returns Why in parts.
+func (e Event) Problem() advice.Problem {
+	if len(e.Finding.What) == 0 {
+		return advice.Problem{What: advice.Say(e.Why)}
+	}
+	return e.Finding.Problem
+}
 
-// Failure describes why a step or a host failed, and what the operator can do.
+// With returns the event with a problem as its Why.
+func (e Event) With(p advice.Problem) Event {
+	e.Why, e.Finding.Problem = p.String(), p
+	return e
+}
+
+// Saying returns the event with a text as its Why.
+func (e Event) Saying(text advice.Text) Event {
+	if !text.HasCommand() {
+		e.Why = text.String()
+		return e
+	}
+	return e.With(advice.Problem{What: text})
+}
+
+// Failure describes why a step or a host failed, and what the operator can do. Its problem always has a kind.
 type Failure struct {
-	Kind   string   `json:"kind"`
-	Error  string   `json:"error"`
+	advice.Problem
 	Argv   []string `json:"argv,omitempty"` // masked
 	Code   int      `json:"code,omitempty"`
 	Output string   `json:"output,omitempty"` // the last 20 lines
-	Hint   string   `json:"hint,omitempty"`   // what to do
-
-	// Only a refusal has these fields. They repeat Error and Hint in structured form.
-	What string   `json:"what,omitempty"`
-	Why  string   `json:"why,omitempty"`
-	Next []string `json:"next,omitempty"` // steps in order; an alternative begins with "or"
 }
 
 // Counts is a host's line of the recap.

@@ -4,12 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -20,21 +19,15 @@ const ActionStatus = "status"
 // Finding is a fault, classified for the diagnosis. `pgrun status` shows the findings of all hosts, causes first, and
 // every run ends with them.
 type Finding struct {
+	// Problem has the words: see With, Cure and Explain.
+	advice.Problem `json:"problem,omitzero"`
 	// Code is the kind of fault, such as "disk-full". Object tells faults of one kind apart: a mount point, a slot, a
 	// member. Together they are the finding's identity, so Object has no figure that changes. A library's role
 	// leaves Code empty: it becomes "other", and the fault is folded by Layer, Kind and Hosts.
 	Code   fault.Code `json:"code,omitempty"`
 	Object string     `json:"object,omitempty"`
-	// Advice is what to do. Its format is internal. See Cure.
-	Advice advice.Advice `json:"advice,omitempty"`
 	// Query is the statement that the fault is about. It may hold users' data, so it is shown only with -v.
 	Query string `json:"query,omitempty"`
-	// Text says what is wrong, and what to do.
-	Text string `json:"-"`
-	// What is the headline: Text without the detail and the advice, or "". See Advise.
-	What string `json:"what,omitempty"`
-	// Detail is what follows the headline: whole sentences with figures, a quoted log line. See Explain.
-	Detail string `json:"detail,omitempty"`
 	// Harm is what a client or a restore meets, in a few words and without the cause: `role "app" cannot log in`. The
 	// impact quotes it.
 	Harm  string    `json:"harm,omitempty"`
@@ -116,94 +109,35 @@ type identity struct {
 // identify falls back on the words of a finding that its role has given neither a code nor an object.
 func (f Finding) identify() identity {
 	if f.Code == fault.Other {
-		return identity{f.Code, cmp.Or(f.Object, f.What, f.Text)}
+		return identity{f.Code, cmp.Or(f.Object, f.What.String())}
 	}
 	return identity{f.Code, f.Object}
 }
 
-// With returns the finding with another text.
-func (f Finding) With(text string) Finding {
-	f.Text, f.What, f.Detail, f.Advice = text, "", "", nil
+// With returns the finding with a headline, and no other words.
+func (f Finding) With(what string) Finding {
+	f.Problem = advice.Problem{What: advice.Say(what)}
 	return f
 }
 
-// Advise returns the finding with a text that says what is wrong, and then what to do.
-func (f Finding) Advise(what, advice string) Finding {
-	f.Text, f.What, f.Detail, f.Advice = what+": "+advice, what, "", nil
+// Cure returns the finding with a headline, and what to do.
+func (f Finding) Cure(what string, cure advice.Text) Finding { return f.With(what).WithCure(cure) }
+
+// WithCure returns the finding with other advice.
+func (f Finding) WithCure(cure advice.Text) Finding {
+	f.Steps = nil
+	f.Problem = *f.Advise(cure)
 	return f
 }
 
-// Cure is like Advise for the built-in roles, whose commands the output completes with the operator's flags.
-func (f Finding) Cure(what string, a advice.Advice) Finding {
-	f = f.Advise(what, a.String())
-	f.Advice = a
-	return f
-}
-
-// Explain returns the finding with a detail. Call it last: Text then has the headline, the detail and the advice.
+// Explain returns the finding with what follows the headline: whole sentences with figures, or a quoted log line.
 func (f Finding) Explain(format string, args ...any) Finding {
-	f.What = cmp.Or(f.What, f.Text)
-	f.Detail = fmt.Sprintf(format, args...)
-	if f.Detail != "" {
-		f.Text = f.Describe() + strings.TrimPrefix(f.Text, f.What)
-	}
-	return f
-}
-
-// Describe returns the headline and the detail in one string, without the advice.
-func (f Finding) Describe() string {
-	if f.What == "" || f.Detail == "" {
-		return cmp.Or(f.What, f.Text)
-	}
-	return f.What + ": " + strings.TrimSuffix(f.Detail, ".")
-}
-
-// Split returns the finding with all of Text in What, Detail and Advice, however the finding was made.
-func (f Finding) Split() Finding {
-	head := f.Text
-	switch rest, isAdvised := strings.CutPrefix(f.Text, f.Describe()+": "); {
-	case len(f.Advice) == 0 && isAdvised && cmp.Or(f.Code, fault.Other) == fault.Other: // see Advise
-		head, f.Advice = f.Describe(), advice.Parse(rest)
-	case len(f.Advice) == 0:
-	case f.Advice.String() == f.Text: // a plain string, whose commands the output has completed
-		head, f.Advice = advice.Cut(f.Text)
-	case strings.HasSuffix(f.Text, f.Advice.String()):
-		head = strings.TrimRight(strings.TrimSuffix(f.Text, f.Advice.String()), ": ")
-	}
-	switch before, after, found := strings.Cut(head, f.What); {
-	case f.What == "":
-		f.What = head
-	case !found:
-		f.Detail = head
-	case head != f.Describe(): // an error was wrapped, or a log is quoted
-		f.What, f.Detail = before+f.What, strings.TrimLeft(after, ":;,. ")
-	}
-	if first, rest, isLong := strings.Cut(f.What, "\n"); isLong {
-		f.What, f.Detail = first, strings.TrimSpace(rest+"\n"+f.Detail)
-	}
+	f.Why = advice.Format(format, args...)
 	return f
 }
 
 // Refuse returns the finding as the refusal of a gate.
-func (f Finding) Refuse() *Refusal {
-	f = f.Split()
-	refusal := Refusing("%s", f.What).Because("%s", f.Detail)
-	if len(f.Advice) == 0 {
-		return refusal
-	}
-	return refusal.Next("%s", f.Advice)
-}
-
-// toError returns the finding as the error of a step, with the detail on a line of its own. The message keeps the
-// advice, since a caller may replace the hint.
-func (f Finding) toError() error {
-	f = f.Split()
-	text := strings.TrimSpace(f.What + "\n" + strings.TrimSuffix(f.Detail, "."))
-	if len(f.Advice) == 0 {
-		return errors.New(text)
-	}
-	return modules.Hint(fmt.Errorf("%s: %s", text, f.Advice), "%s", f.Advice)
-}
+func (f Finding) Refuse() *advice.Problem { return advice.KindRefused.Wrap(&f.Problem) }
 
 // Each returns a copy of the finding for each text.
 func (f Finding) Each(texts []string) []Finding {
@@ -247,44 +181,22 @@ func AllFindings(s Status, err error) []Finding {
 	if err == nil {
 		return all
 	}
-	last := Finding{}
-	if classified, ok := errors.AsType[*findingError](err); ok {
-		last = classified.finding
-	}
-	last.Code, last.Text = cmp.Or(last.Code, fault.CheckFailed), err.Error()
-	return append(all, last.splitAdvice(err))
+	return append(all, Finding{}.From(err))
 }
 
-// splitAdvice sets an error's hint, or the reason and the steps with which a refusal ends, apart from the headline.
-func (f Finding) splitAdvice(err error) Finding {
-	what, detail := f.Text, ""
-	var steps []string
-	if refusal, ok := errors.AsType[*Refusal](err); ok {
-		if before, found := strings.CutSuffix(what, refusal.Error()); found {
-			what, detail, steps = before+refusal.What.Error(), refusal.Why, refusal.Steps
-		}
+// From returns an error as a finding of this class, unless Wrap has given it another.
+func (f Finding) From(err error) Finding {
+	if classified, ok := errors.AsType[*findingError](err); ok {
+		f = classified.finding
 	}
-	if f.What != "" && what == f.Describe() {
-		what, detail = f.What, f.Detail
-	} else if !strings.Contains(what, strings.TrimSuffix(f.Detail, ".")) {
-		detail = cmp.Or(detail, f.Detail)
+	p := advice.From(err)
+	if len(p.Why) == 0 && !strings.Contains(p.What.String(), f.Why.TrimSuffix(".").String()) {
+		p.Why = f.Why
 	}
-	cure := advice.Parse(strings.Join(steps, "; "))
-	if hint, ok := errors.AsType[*modules.HintError](err); ok {
-		if len(cure) > 0 {
-			cure = cure.Say("; ")
-		}
-		if len(f.Advice) == 0 {
-			f.Advice = advice.Parse(hint.Hint)
-		}
-		what, cure = strings.TrimSuffix(what, ": "+hint.Hint), cure.Add(f.Advice)
+	if len(f.Steps) > 0 && (p.IsHint || len(p.Steps) == 0) {
+		p.Steps = f.Steps
 	}
-	switch {
-	case len(cure) > 0:
-		return f.Cure(what, cure).Explain("%s", detail)
-	case detail != "":
-		return f.With(what).Explain("%s", detail)
-	}
+	f.Code, f.Problem = cmp.Or(f.Code, fault.CheckFailed), advice.Problem{What: p.What, Why: p.Why, Steps: p.Steps}
 	return f
 }
 
@@ -321,7 +233,7 @@ func (o *Observer) EndOnCause(
 			if !known {
 				since = began
 			} else if time.Since(since) >= confirmAfter {
-				return modules.Hopeless(f.toError())
+				return modules.Hopeless(&f.Problem)
 			}
 			seen[f.identify()] = since
 		}

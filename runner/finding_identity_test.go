@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 )
 
@@ -16,7 +17,8 @@ func TestCauseLastsWhileItsFiguresChange(t *testing.T) {
 			var calls int
 			failed := (&Observer{View: &View{}}).EndOnCause(func(context.Context, *Observer) (s Status, _ error) {
 				calls++
-				f := Finding{Code: fault.DiskFull, Certain: true, Text: strconv.Itoa(calls) + " kB left"}
+				f := Finding{Code: fault.DiskFull, Certain: true, Problem: advice.Problem{What: advice.Say(strconv.Itoa(calls) +
+					" kB left")}}
 				if !isSameDisk {
 					f.Object = "/disk" + strconv.Itoa(calls)
 				}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -73,7 +74,7 @@ func (r Registry) Footprints(
 // Downtime describes a host that stop.yml or destroy.yml has taken out of service.
 type Downtime struct {
 	// Refusal says why, and how to go on.
-	Refusal *Refusal
+	Refusal *advice.Problem
 	// Stopped is set if the host has stopped completely.
 	Stopped bool
 	// Ending is set while start.yml is unfinished. Other runs are allowed then, because it may need a repair.

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math"
 	"time"
+
+	"github.com/pgrun/pgrun/advice"
 )
 
 // EndlessOutage is an outage that lasts until an operator acts, or whose end cannot be predicted. It exceeds any limit.
@@ -20,7 +22,7 @@ func LimitOutage(longest time.Duration) OutageLimit { return OutageLimit{IsSet: 
 
 // RefuseExcess returns the refusal of an outage that exceeds the limit, or nil. cause is the subject of a sentence,
 // such as "the switchover". The caller may add a reason, and further things to do.
-func (l OutageLimit) RefuseExcess(cause string, outage time.Duration) *Refusal {
+func (l OutageLimit) RefuseExcess(cause string, outage time.Duration) *advice.Problem {
 	if !l.IsSet || outage <= l.Max && outage != EndlessOutage {
 		return nil
 	}
@@ -29,5 +31,5 @@ func (l OutageLimit) RefuseExcess(cause string, outage time.Duration) *Refusal {
 		length, next = "for an unlimited time", "to accept the outage, run this again without --max-outage"
 	}
 	return Refusing("%s would keep clients from writing %s, but --max-outage allows %s", cause, length, l.Max).
-		Next("%s", next)
+		Advise(advice.Say(next))
 }

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/pgrun/pgrun/internal/base/quote"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
@@ -32,7 +32,9 @@ type Procedure struct {
 	Occupies string
 	// Stuck, if set, can replace the default advice (resume or roll back) with a different refusal, for example when a
 	// host is lost.
-	Stuck func(v *View, j Journal) *Refusal
+	Stuck func(v *View, j Journal) *advice.Problem
+	// Parking, if set, says in place of Journal.What why hosts are parked, and how to go on.
+	Parking func(j Journal) advice.Text
 }
 
 // Step is an action that is part of a procedure.
@@ -166,7 +168,7 @@ func (p Procedure) Admits(run []Step, hosts []Peer) bool {
 
 // Refusal returns the error for a run that is blocked by this unfinished procedure. The error explains how to resume or
 // roll back the procedure. Refusal returns nil once the cluster is fully usable again.
-func (p Procedure) Refusal(v *View, j Journal) *Refusal {
+func (p Procedure) Refusal(v *View, j Journal) *advice.Problem {
 	isLast := func(s Step) bool { return s.Action == j.Step }
 	taken := p.Steps[:slices.IndexFunc(p.Steps, isLast)+1]
 	if slices.ContainsFunc(taken, func(s Step) bool { return s.Whole }) {
@@ -178,7 +180,7 @@ func (p Procedure) Refusal(v *View, j Journal) *Refusal {
 		}
 	}
 	refusal := Refusing("%s, and that has not finished", j.What).
-		Next("run %s again with the same variables to resume it%s", p.Playbook, j.commandHint(p.Playbook))
+		Next("run %s again with the same variables to resume it%s", p.Playbook, j.adviseResuming(p.Playbook))
 	if len(taken) == 0 && !slices.ContainsFunc(p.Undo, isLast) { // another release's step may lie anywhere
 		taken = p.Steps
 	}
@@ -188,21 +190,21 @@ func (p Procedure) Refusal(v *View, j Journal) *Refusal {
 	return refusal.Next("or roll it back: `pgrun %s`", p.UndoPlaybook)
 }
 
-// plainWord matches words that need no shell quoting.
-var plainWord = regexp.MustCompile(`^[\w=:./+-]+$`)
-
-// commandHint returns the command that started the procedure, or "" if no -e variables were recorded.
-func (j Journal) commandHint(playbook string) string {
+// adviseResuming returns the command that started the procedure, or nothing if no -e variables were recorded.
+func (j Journal) adviseResuming(playbook string) advice.Text {
 	if len(j.Given) == 0 {
-		return ""
+		return nil
 	}
+	args := []string{playbook}
 	for _, name := range slices.Sorted(maps.Keys(j.Given)) {
 		word := name + "=" + j.Given[name]
 		if !plainWord.MatchString(word) { // -e splits name=value at spaces
 			text, _ := json.Marshal(map[string]string{name: j.Given[name]})
-			word = quote.Shell(string(text))
+			word = string(text)
 		}
-		playbook += " -e " + word
+		args = append(args, "-e", word)
 	}
-	return ": `pgrun " + playbook + "`"
+	return advice.Say(": ").Command(args...)
 }
+
+var plainWord = regexp.MustCompile(`^[\w=:./+-]+$`)

@@ -21,7 +21,7 @@ func TestARefusalEndsAWait(t *testing.T) {
 				if asked++; asked < refusedAt {
 					return "not yet", nil
 				}
-				return "", fmt.Errorf("look %d: %w", asked, runner.Refuse("%s leads", "db1"))
+				return "", fmt.Errorf("look %d: %w", asked, runner.Refusing("%s leads", "db1"))
 			}}
 			began, h := time.Now(), fake.New()
 			change, err := until.Check(t.Context(), h)

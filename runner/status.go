@@ -1,6 +1,10 @@
 package runner
 
-import "encoding/json"
+import (
+	"encoding/json"
+
+	"github.com/pgrun/pgrun/advice"
+)
 
 // Status is what a role reports to the operator about its service on a host.
 type Status struct {
@@ -24,7 +28,8 @@ type Record struct {
 
 // Note is a statement about a cluster, for example that it survives the loss of a site.
 type Note struct {
-	Subject, Text string
+	Subject string
+	Text    advice.Text
 	// Figures hold the same information in machine-readable form.
 	Figures map[string]int64
 }

@@ -2,13 +2,13 @@ package runner
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -84,17 +84,17 @@ type Engine interface {
 	// Hide keeps values out of every diff, log and error from now on.
 	Hide(values ...string)
 	// Warn shows the operator a warning, even if the run succeeds.
-	Warn(what string)
+	Warn(what advice.Text)
 	// Foresee records in check mode how a change on another host would affect this one.
 	Foresee(f modules.Foreseen)
 	// Again asks for this host to act once more after the others.
 	Again()
 	// Plan reports a planned service interruption and the expected write downtime.
-	Plan(what string, outage time.Duration)
+	Plan(what advice.Text, outage time.Duration)
 	// Report adds a line to the report at the end of the run.
-	Report(done string, outage time.Duration)
+	Report(done advice.Text, outage time.Duration)
 	// Measured adds a line with machine-readable figures to that report.
-	Measured(done string, figures map[string]int64)
+	Measured(done advice.Text, figures map[string]int64)
 	// Sign asks for a certificate.
 	Sign(ctx context.Context, request SigningRequest) ([]byte, error)
 	// Reach asks the controller to open a new connection to this host.
@@ -167,14 +167,21 @@ func (t *Target) Hide(values ...string) { t.engine.Hide(values...) }
 
 // Report adds a line, given in done, to the run's final report. outage is the longest time that clients could not write
 // during the step, or 0 if it was not measured.
-func (t *Target) Report(done string, outage time.Duration) { t.engine.Report(done, outage) }
+func (t *Target) Report(done string, outage time.Duration) { t.engine.Report(advice.Say(done), outage) }
+
+// Advise adds a line with what to do next to the run's final report. See advice.Format.
+func (t *Target) Advise(format string, args ...any) {
+	t.engine.Report(advice.Format(format, args...), 0)
+}
 
 // Measured adds a line to the report at the end of the run, with figures in machine-readable form.
-func (t *Target) Measured(done string, figures map[string]int64) { t.engine.Measured(done, figures) }
+func (t *Target) Measured(done advice.Text, figures map[string]int64) {
+	t.engine.Measured(done, figures)
+}
 
 // Warn shows a warning at the end of a successful run, for example about a step that was not done or a setting that
 // still differs from the inventory. Identical warnings from several hosts are shown once.
-func (t *Target) Warn(format string, args ...any) { t.engine.Warn(fmt.Sprintf(format, args...)) }
+func (t *Target) Warn(format string, args ...any) { t.engine.Warn(advice.Format(format, args...)) }
 
 // ActionComplete names the action that runs after the restarts and finishes the work that depended on them.
 const ActionComplete = "complete"
@@ -203,7 +210,7 @@ func (t *Target) Again() { t.engine.Again() }
 // the expected write downtime, 0 for none, or EndlessOutage.
 func (t *Target) Plan(outage time.Duration, format string, args ...any) {
 	if t.Check {
-		t.engine.Plan(fmt.Sprintf(format, args...), outage)
+		t.engine.Plan(advice.Format(format, args...), outage)
 	}
 }
 
@@ -224,25 +231,6 @@ func (t *Target) Known(ctx context.Context, what string, read func(ctx context.C
 // EndsForAll is the hint shown when a Unanimous action refuses in the middle of site.yml.
 const EndsForAll = "the run ends here for all its hosts: if the inventory has other clusters, run site.yml for " +
 	"them with --limit"
-
-// FailureError is an error with a failure kind.
-type FailureError struct {
-	Kind string // KindUnreachable, for example
-	Hint string // what the operator can do; may be empty
-	Err  error
-}
-
-func (e *FailureError) Error() string { return e.Err.Error() }
-
-func (e *FailureError) Unwrap() error { return e.Err }
-
-// ErrUnreachable matches a FailureError of KindUnreachable in errors.Is.
-var ErrUnreachable = errors.New("unreachable")
-
-// Is makes errors.Is(e, ErrUnreachable) true for a failure of KindUnreachable.
-func (e *FailureError) Is(target error) bool {
-	return target == ErrUnreachable && e.Kind == KindUnreachable
-}
 
 // Unreached returns the names of the peers that --limit excludes or that have failed in this run.
 func (o *Observer) Unreached(peers []Peer) []string {

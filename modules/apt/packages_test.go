@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/run/moduletest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -206,9 +207,10 @@ func TestPackagesAddHintsToAptErrors(t *testing.T) {
 	h.Offer(fake.Package{Name: "jq", Version: "1.7"})
 	h.Fail(100, "E: Packages need to be removed but remove is disabled.", "apt-get", "install")
 	err := moduletest.Apply(t, h, apt.Packages{Names: []string{"jq"}})
-	var hint *modules.HintError
+	var hint *advice.Problem
 	var exit *modules.ExitError
-	if !errors.As(err, &hint) || !errors.As(err, &exit) || exit.Code != 100 || exit.Argv[0] != "apt-get" || !strings.Contains(hint.Hint, "apt-get -s install") {
+	if !errors.As(err, &hint) || !errors.As(err, &exit) || exit.Code != 100 || exit.Argv[0] != "apt-get" ||
+		!strings.Contains(hint.Advice().String(), "apt-get -s install") {
 		t.Errorf("%v", err)
 	}
 }

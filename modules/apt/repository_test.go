@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/run/moduletest"
-	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/modules/fake"
 )
@@ -52,8 +52,9 @@ func TestRepositoryErrorsHaveHints(t *testing.T) {
 	} {
 		h := fake.New()
 		h.Fail(100, output, "apt-get", "update")
-		var hint *modules.HintError
-		if err := moduletest.Apply(t, h, testRepository()); !errors.As(err, &hint) || !strings.Contains(hint.Hint, want) {
+		var hint *advice.Problem
+		if err := moduletest.Apply(t, h, testRepository()); !errors.As(err, &hint) || !strings.Contains(hint.Advice().
+			String(), want) {
 			t.Errorf("%s: the hint is %v", output, hint)
 		}
 	}

@@ -59,7 +59,7 @@ func ensureIndex(ctx context.Context, t *runner.Target) error {
 		}
 		text, err := c.FetchIndex(ctx)
 		if err != nil {
-			return nil, runner.Refuse("%w", err)
+			return nil, runner.Refusing("%w", err)
 		}
 		index, err := bundle.ParseIndex(text)
 		if err != nil {
@@ -134,7 +134,7 @@ func isInterrupted(installed map[string]apt.Package) bool {
 func refuseMisfit(ctx context.Context, r modules.Reader, c *bundle.Client, missing []string) error {
 	text, err := c.FetchIndex(ctx)
 	if err != nil {
-		return runner.Refuse("%w", err)
+		return runner.Refusing("%w", err)
 	}
 	index, err := bundle.ParseIndex(text)
 	if err != nil {

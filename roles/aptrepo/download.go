@@ -133,7 +133,7 @@ func (j *bundleJob) findChange(ctx context.Context, _ modules.Reader) (*modules.
 	}
 	var err error
 	if j.difference, err = j.client.Offer(ctx, bundle.Listing{Info: j.info, Index: j.index.Text()}); err != nil {
-		return nil, runner.Refuse("%w", err)
+		return nil, runner.Refusing("%w", err)
 	}
 	if !j.difference.Changes {
 		return nil, nil

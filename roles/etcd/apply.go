@@ -1,7 +1,6 @@
 package etcd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -86,7 +85,7 @@ func (m *member) checkDataDir(ctx context.Context, r modules.Reader) error {
 	case err != nil:
 		return err
 	case why != "":
-		return runner.Refuse("%s", why)
+		return runner.Refusing("%s", why)
 	}
 	return m.refuseForeignDir(ctx, r)
 }
@@ -394,6 +393,6 @@ func (m *member) untilServing(name string, timeout time.Duration) modules.Until 
 			return "etcd exited with: " + message + "; " + missing, nil
 		}
 		return "", modules.Hopeless(modules.Hint(fmt.Errorf("etcd does not start; it logged: %s", message),
-			"%s", cmp.Or(m.adviseRepair(ctx, r, message).String(), journald.NoCure(m.me.Name, unit).String())))
+			"%s", m.adviseRepair(ctx, r, message).Or(journald.NoCure(m.me.Name, unit))))
 	}}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/service/naming"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
@@ -105,7 +106,7 @@ func (m *member) refuseExtraMembersOnceKnown(ctx context.Context, t *runner.Targ
 // refuseExtraMembers fails if the member list contradicts the inventory. It ignores the departing member, which is
 // about to be removed.
 func (m *member) refuseExtraMembers(listed []api.Member, departing string) error {
-	var refusals []*runner.Refusal
+	var refusals []*advice.Problem
 	for _, l := range listed {
 		if departing != "" && m.matchesHost(l, departing) || m.isTerminated(l) {
 			continue
@@ -117,22 +118,21 @@ func (m *member) refuseExtraMembers(listed []api.Member, departing string) error
 	if len(refusals) == 0 {
 		return nil
 	}
-	slices.SortFunc(refusals, func(a, b *runner.Refusal) int { return strings.Compare(a.Error(), b.Error()) })
+	slices.SortFunc(refusals, func(a, b *advice.Problem) int { return strings.Compare(a.Error(), b.Error()) })
 	all := refusals[0]
 	for _, r := range refusals[1:] {
-		all.What = fmt.Errorf("%w; %w", all.What, r.What)
-		if !strings.Contains(all.Why, r.Why) {
-			all.Why += "; " + r.Why
+		all = all.Advise(r.Steps...)
+		all.What = advice.Format("%s; %s", all.What, r.What)
+		if !strings.Contains(all.Why.String(), r.Why.String()) {
+			all.Why = advice.Format("%s; %s", all.Why, r.Why)
 		}
-		known := func(step string) bool { return slices.Contains(all.Steps, step) }
-		all.Steps = append(all.Steps, slices.DeleteFunc(r.Steps, known)...)
 	}
 	return fmt.Errorf("etcd: %w", all)
 }
 
 // inventoryConflict returns a refusal if a member contradicts the inventory, or nil. A host that has a new address, or
 // whose member has never started, is not a conflict: pgrun handles both cases when it runs on that host.
-func (m *member) inventoryConflict(l api.Member, alone bool) *runner.Refusal {
+func (m *member) inventoryConflict(l api.Member, alone bool) *advice.Problem {
 	for _, known := range m.members {
 		if !l.At(known.Peer) || l.Name == "" || l.Name == known.Name {
 			continue
@@ -155,7 +155,7 @@ func (m *member) inventoryConflict(l api.Member, alone bool) *runner.Refusal {
 }
 
 // refuseRenamed returns the refusal for a host that has the address of a member with another name.
-func (m *member) refuseRenamed(l api.Member, host founding.Member, alone bool) *runner.Refusal {
+func (m *member) refuseRenamed(l api.Member, host founding.Member, alone bool) *advice.Problem {
 	refusal := runner.Refusing("the member at %s is %s, but the inventory gives that address to host %s",
 		host.Peer, nameOf(l), host.Name).
 		Because("two hosts have swapped their addresses, or one was renamed").
@@ -225,24 +225,25 @@ func (m *member) refuseMoved(ctx context.Context, r modules.Reader) error {
 
 // moveAdvisor extends a refusal with instructions for moving this member to its inventory address. id is the member ID,
 // or 0 if unknown.
-type moveAdvisor func(moved *runner.Refusal, id uint64) error
+type moveAdvisor func(moved *advice.Problem, id uint64) error
 
-func (m *member) adviseMove(moved *runner.Refusal, id uint64) error {
+func (m *member) adviseMove(moved *advice.Problem, id uint64) error {
 	name, note := api.Hex(id), ""
 	if id == 0 {
 		name, note = "ID", " (`member list` shows the ID)"
 	}
-	update := fmt.Sprintf("`%s member update %s --peer-urls=%s`", api.Ctl(m.me.Client), name, m.me.Peer)
+	update := fmt.Sprintf("%s member update %s --peer-urls=%s", api.Ctl(m.me.Client), name, m.me.Peer)
 	where := "another member"
 	if len(m.otherMembers()) == 0 {
 		where = m.me.Name
 	}
-	stop := "run `sudo systemctl stop etcd` on " + m.me.Name
+	stop := advice.RunOn(m.me.Name, "sudo systemctl stop etcd")
 	if m.view.Host.In("postgres") { // otherwise Patroni's check would fail next
-		stop = "(if the host is the leader, a replica takes over) run `sudo systemctl stop patroni etcd` on " + m.me.Name
+		stop = advice.Format("(if the host is the leader, a replica takes over) run `sudo systemctl stop patroni etcd` on %s",
+			m.me.Name)
 	}
 	return moved.Next("restore the old address").
-		Next("or, for one host at a time and as root%s, run %s on %s", note, update, where).
+		Next("or, for one host at a time and as root%s, run `%s` on %s", note, update, where).
 		Next("then %s", stop).Next("then run pgrun again")
 }
 

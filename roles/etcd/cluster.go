@@ -182,13 +182,13 @@ func (r *Role) gateQuorum(ctx context.Context, o *runner.Observer) error {
 func (m *member) runGate(ctx context.Context, o *runner.Observer, pass func(*cluster) error) error {
 	c, err := m.inspectCluster(ctx, o.Get)
 	if err != nil {
-		return runner.Refuse("etcd: %w", err)
+		return runner.Refusing("etcd: %w", err)
 	}
 	if err := m.refuseExtraMembers(c.listed, removevars.Departing(o)); err != nil {
 		return err
 	}
 	if err := pass(c); err != nil {
-		return runner.Refuse("etcd: %w", err)
+		return runner.Refusing("etcd: %w", err)
 	}
 	return nil
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/modules"
@@ -43,7 +43,7 @@ func readExit(ctx context.Context, r modules.Reader) []string {
 }
 
 // adviseRepair returns the cure for a member that exits because of its own files, or nil for another cause.
-func (m *member) adviseRepair(ctx context.Context, r modules.Reader, logged string) advice.Advice {
+func (m *member) adviseRepair(ctx context.Context, r modules.Reader, logged string) advice.Text {
 	switch {
 	case strings.Contains(logged, "permission denied") && strings.Contains(logged, m.data):
 		return advice.Say("to make etcd the owner of its data, ").RunOn(m.me.Name, "sudo chown -R etcd: "+m.data).
@@ -59,7 +59,7 @@ func (m *member) adviseRepair(ctx context.Context, r modules.Reader, logged stri
 }
 
 // adviseRebuild is the cure for damaged data where no quorum is left to copy from. It is the same on all members.
-func adviseRebuild() advice.Advice {
+func adviseRebuild() advice.Text {
 	return advice.Say("if other members of etcd are only stopped, start them; otherwise, ").Run(rebuildstate.Playbook)
 }
 
@@ -79,7 +79,7 @@ func (m *member) findDamage(ctx context.Context, r modules.Reader) []runner.Find
 	if cure == nil {
 		return nil
 	}
-	if cure.String() == adviseRebuild().String() {
+	if cure.Equal(adviseRebuild()) {
 		return []runner.Finding{
 			m.findingOfLoss("etcd has no quorum, and its data is damaged").Explain("On %s it logged: %s", m.me.Name, logged),
 		}
@@ -129,7 +129,7 @@ func (r *Role) showStatus(ctx context.Context, o *runner.Observer) (runner.Statu
 			status.AddFindings(damage...)
 			return status, err
 		}
-		status.AddFindings(append(damage, down.With(down.What))...)
+		status.AddFindings(append(damage, down.With(down.What.String()))...)
 	}
 	return status, err
 }

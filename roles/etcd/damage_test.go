@@ -34,7 +34,7 @@ func TestStatusOfAMemberThatExits(t *testing.T) {
 		h.Say(`{"level":"fatal",`+strings.Replace(c.logged, "DATA", newMember(New().(*Role), o.View).data, 1)+"}\n"+
 			"etcd.service: Failed with result 'exit-code'.\n", "journalctl")
 		found := runner.AllFindings(in.Action(t, "db3", Name, "status").Show(t.Context(), o))
-		if len(found) == 0 || !strings.Contains(found[0].Text, c.want) || found[len(found)-1].Kind != runner.FaultDown {
+		if len(found) == 0 || !strings.Contains(found[0].String(), c.want) || found[len(found)-1].Kind != runner.FaultDown {
 			t.Errorf("%s: %+v", name, found)
 		}
 	}

@@ -124,7 +124,7 @@ func (m *member) surveySurvivors(ctx context.Context, r modules.Reader, clusterI
 			continue // if that host has data, it refuses or reports another source
 		}
 		if id != clusterID {
-			return nil, runner.Refuse("%s and %s have the data of different clusters", m.me.Name, known.Name)
+			return nil, runner.Refusing("%s and %s have the data of different clusters", m.me.Name, known.Name)
 		}
 		revision, err := api.PeerRevision(ctx, r.Get, known.Peer)
 		if err != nil {
@@ -139,7 +139,7 @@ func (m *member) surveySurvivors(ctx context.Context, r modules.Reader, clusterI
 func chooseSource(survivors []survivor, voters int) (string, error) {
 	switch {
 	case len(survivors) == 0:
-		return "", runner.Refuse("etcd has no quorum, and no voting member is left for force-new-cluster")
+		return "", runner.Refusing("etcd has no quorum, and no voting member is left for force-new-cluster")
 	case len(survivors) > voters/2:
 		return "", runner.Refusing("etcd has no quorum, although %d of its %d members run", len(survivors), voters).
 			Because("they are a majority, so force-new-cluster is not the remedy").Next("see `pgrun status`")

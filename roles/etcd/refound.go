@@ -89,7 +89,7 @@ func (m *member) forceNewCluster(ctx context.Context, h modules.Host) error {
 		return err
 	}
 	if !has {
-		return runner.Refuse("etcd on %s has no data for force-new-cluster", m.me.Name)
+		return runner.Refusing("etcd on %s has no data for force-new-cluster", m.me.Name)
 	}
 	text, err := h.ReadFile(ctx, configPath, 0)
 	if err != nil {

@@ -124,7 +124,7 @@ func (r *Role) removeGate(ctx context.Context, o *runner.Observer) error {
 	}
 	if !d.found {
 		if err := d.cluster.checkQuorum(); err != nil {
-			return runner.Refuse("etcd: %w", err)
+			return runner.Refusing("etcd: %w", err)
 		}
 	}
 	return d.checkSafe()

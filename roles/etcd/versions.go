@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -38,7 +39,7 @@ func (r release) compare(other release) int {
 func (r release) isKnown() bool { return r != release{} }
 
 // addUpgradeAdvice extends a refusal with advice on how to get a supported etcd version.
-func addUpgradeAdvice(tooOld *runner.Refusal) *runner.Refusal {
+func addUpgradeAdvice(tooOld *advice.Problem) *advice.Problem {
 	return tooOld.Because("pgrun needs 3.4 or later, and apt.postgresql.org has no etcd").
 		Next("use Debian 12 or 13 or Ubuntu 24.04 or 26.04 for the hosts in the group etcd (other groups need no change)").
 		Next("or set apt_repo to a mirror or a directory with a newer etcd-server and etcd-client").

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/change/cost"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/psql"
@@ -17,7 +17,7 @@ import (
 // describeHolders returns who has a port's connections, and how to end them. Only the balancer knows the clients'
 // addresses, and only the servers know their roles.
 func (r *Role) describeHolders(ctx context.Context, o *runner.Observer, port statsRow, rows []statsRow,
-) (detail string, cure advice.Advice) {
+) (detail string, cure advice.Text) {
 	list := "sudo " + formatSocketCommand(ctx, o, "show sess")
 	cure = advice.Say("end the clients that are not needed, which ").CommandOn(o.Host.Name, list).Say(" lists")
 	if address, count := r.findBusiestClient(ctx, o, port.proxy); count > 0 {

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/hostcmd/balancer"
@@ -65,7 +65,7 @@ func (s serverState) isDisabled() bool {
 func (r *Role) warnDisabled(ctx context.Context, t *runner.Target) {
 	// an earlier step has already reported any error
 	if list, err := r.disabledFaults(ctx, t.Observer); err == nil && len(list) > 0 {
-		t.Warn("%s", list[0].Text)
+		t.Warn("%s", list[0])
 	}
 }
 

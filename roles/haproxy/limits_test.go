@@ -41,7 +41,7 @@ func TestStatusOfConnectionLimits(t *testing.T) {
 		status := c.Action(t, "lb1", "haproxy", "status")
 		found := runner.AllFindings(status.Show(t.Context(), c.Observer(t, "lb1", "haproxy", b)))
 		if len(found) != min(1, len(x.want)) ||
-			x.want != "" && (!strings.Contains(found[0].Text, x.want) || found[0].Hinders != x.hinders || found[0].Broken) {
+			x.want != "" && (!strings.Contains(found[0].String(), x.want) || found[0].Hinders != x.hinders || found[0].Broken) {
 			t.Errorf("%s: %+v", name, found)
 		}
 		limits, err := c.Action(t, "lb1", "haproxy", consult.Limits).Show(t.Context(), c.Observer(t, "lb1", "haproxy", b))

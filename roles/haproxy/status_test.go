@@ -52,7 +52,7 @@ func TestWrongPasswordLeavesTheStateUnknown(t *testing.T) {
 		t.Fatalf("%+v", found)
 	}
 	if f := found[0]; f.Code != fault.StateUnknown || f.Kind != runner.FaultUnknown || f.Broken ||
-		!strings.Contains(f.Text, "haproxy.statistics_password") {
+		!strings.Contains(f.String(), "haproxy.statistics_password") {
 		t.Errorf("%+v", f)
 	}
 }

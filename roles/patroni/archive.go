@@ -101,7 +101,8 @@ func checkVacant(ctx context.Context, t *runner.Target) error {
 	stderr := strings.TrimSpace(exit.Stderr)
 	if exit.Code == runner.ArchiveTaken {
 		return runner.Refusing("the cluster is empty, and stays closed to applications").
-			Because("%s", stderr)
+			Because("%s", stderr).
+			Next("to restore those backups into this cluster, run `pgrun restore.yml -e latest=true`")
 	}
 	return errors.New(stderr)
 }

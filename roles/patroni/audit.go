@@ -57,7 +57,7 @@ func (r *Role) auditSites(v *runner.View) audit.Result {
 	var fatal []string
 	for _, loss := range losses {
 		if loss.Figures["survives"] == 0 {
-			fatal = append(fatal, loss.Text)
+			fatal = append(fatal, loss.Text.String())
 		}
 	}
 	if len(fatal) > 0 {

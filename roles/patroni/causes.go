@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
@@ -182,13 +182,13 @@ func explainMemberDown(ctx context.Context, o *runner.Observer, findings []runne
 		if f.Code != fault.MemberDown {
 			continue
 		}
-		if f = f.Split(); len(f.Advice) == 0 {
-			f.Advice = advice.Say("if this lasts, ").Run("site.yml").Say("; ").Add(journald.More(f.Object, journald.Server))
+		if len(f.Steps) == 0 {
+			f = f.WithCure(advice.Format("if this lasts, run `pgrun site.yml`; %s", journald.More(f.Object, journald.Server)))
 		}
 		if f.Object == o.Host.Name {
-			f.Detail = strings.TrimSpace(f.Detail + " " + quote())
+			f.Why = advice.Join([]advice.Text{f.Why, advice.Say(quote())}, " ")
 		}
-		findings[i] = f.Cure(f.What, f.Advice).Explain("%s", f.Detail)
+		findings[i] = f
 	}
 	return findings
 }
@@ -240,7 +240,7 @@ func explainStoppedServer(ctx context.Context, o *runner.Observer, node, leader 
 var alteredSetting = regexp.MustCompile(`(?m)^([a-z_][a-z0-9_.]*) = '(.*)'$`)
 
 // blameAlterSystem returns how to undo a setting of ALTER SYSTEM whose name or value an error mentions, or nil.
-func blameAlterSystem(ctx context.Context, o *runner.Observer, message string) advice.Advice {
+func blameAlterSystem(ctx context.Context, o *runner.Observer, message string) advice.Text {
 	path := member.Paths(o.View).Data + "/postgresql.auto.conf"
 	text, _ := o.ReadFile(ctx, path, modules.MaxFile) // without the file, no setting is to blame
 	isQuoted := func(value string) bool { return hostlog.HasQuoted(message, strings.Trim(value, ` "`)) }

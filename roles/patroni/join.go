@@ -150,7 +150,7 @@ func reinitDue(_ context.Context, o *runner.Observer) (string, error) {
 	case slices.Contains(o.Failed, name): // that is reported already, with its own exit code
 		return "", nil
 	case slices.Contains(o.LeftOut, name):
-		return "", runner.Refuse("%s cannot be reinitialized, because it is not in this run (%s)", name,
+		return "", runner.Refusing("%s cannot be reinitialized, because it is not in this run (%s)", name,
 			o.ExplainLeftOut(name))
 	case name != o.Host.Name:
 		return "", nil
@@ -179,7 +179,7 @@ func (r *Role) checkReinit(ctx context.Context, o *runner.Observer) error {
 		return runner.Refusing("%s is the leader, so its data is not deleted", o.Host.Name).
 			Next("switch over first")
 	case refused != "":
-		return runner.Refuse("%s", refused)
+		return runner.Refusing("%s", refused)
 	case snapshot.Clusters[name].Pause:
 		return runner.Refusing("Patroni is paused").
 			Next("find out who paused it and why, then run `pgrun resume.yml`")

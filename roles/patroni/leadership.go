@@ -13,7 +13,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
@@ -89,7 +89,7 @@ func findOtherPrimary(o *runner.Observer, snapshot rest.Snapshot) string {
 	return ""
 }
 
-func describeSecondPrimary(o *runner.Observer, leader, why string, cure advice.Advice) runner.Finding {
+func describeSecondPrimary(o *runner.Observer, leader, why string, cure advice.Text) runner.Finding {
 	return ownFault(fault.SecondPrimary, runner.FaultCause).
 		Cure("PostgreSQL on "+o.Host.Name+" runs as a second primary outside Patroni", cure).
 		Explain("%s is the leader, and what is written to %s will be discarded. %s", leader, o.Host.Name, why)

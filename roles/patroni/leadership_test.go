@@ -35,7 +35,7 @@ func showMember(t *testing.T, host string, change func(*machine), lost ...string
 }
 
 func findFinding(status runner.Status, text string) (runner.Finding, bool) {
-	i := slices.IndexFunc(status.Findings, func(f runner.Finding) bool { return strings.Contains(f.Text, text) })
+	i := slices.IndexFunc(status.Findings, func(f runner.Finding) bool { return strings.Contains(f.String(), text) })
 	if i < 0 {
 		return runner.Finding{}, false
 	}
@@ -121,7 +121,8 @@ func TestASecondPrimaryWithAHungPatroniIsNotLeftToSite(t *testing.T) {
 			m.Put("/proc/77/comm", "postgres\n")
 		})
 		f, _ := findFinding(status, "second primary")
-		if f.Certain != hangs || strings.Contains(f.Text, "KILL") != hangs || strings.Contains(f.Text, "site.yml") == hangs {
+		if f.Certain != hangs || strings.Contains(f.String(), "KILL") != hangs || strings.Contains(f.String(),
+			"site.yml") == hangs {
 			t.Errorf("%v: %+v", silence, f)
 		}
 	}

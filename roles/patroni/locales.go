@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
@@ -79,11 +79,11 @@ func refuseLocale(ctx context.Context, r modules.Reader, l postgres.NamedLocale,
 	case errors.Is(err, locales.ErrNoSources):
 		return nil
 	case errors.As(err, &unknown):
-		return runner.Refuse("%s: %v", l.Place, unknown)
+		return runner.Refusing("%s: %v", l.Place, unknown)
 	case err != nil:
 		return err
 	case created && l.Misfit(charmap) != "":
-		return runner.Refuse("%s: %s", l.Place, l.Misfit(charmap))
+		return runner.Refusing("%s: %s", l.Place, l.Misfit(charmap))
 	}
 	return nil
 }

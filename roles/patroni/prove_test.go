@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
@@ -34,7 +35,7 @@ func TestWhereToLookWhenNobodyCanWrite(t *testing.T) {
 		through + "Connection refused; " + through + `FATAL:  role "pgrun_probe" does not exist`: "firewall",
 	} {
 		got := maintenance.WhereToLook(said)
-		if !strings.Contains(got, want) || strings.Contains(got, "firewall") != (want == "firewall") {
+		if !strings.Contains(got.String(), want) || strings.Contains(got.String(), "firewall") != (want == "firewall") {
 			t.Errorf("%s: %q", said, got)
 		}
 	}
@@ -119,7 +120,7 @@ func TestProveBlamesTheVirtualIPOnlyIfEachBalancerWorks(t *testing.T) {
 			}, "/usr/lib/postgresql/17/bin/psql")
 			target, _ := c.Target(t, "db1", "patroni", m, false)
 			err := c.Action(t, "db1", "patroni", "prove").Do(t.Context(), target)
-			if hint, ok := errors.AsType[*modules.HintError](err); !ok || !strings.Contains(hint.Hint, want) {
+			if hint, ok := errors.AsType[*advice.Problem](err); !ok || !strings.Contains(hint.Advice().String(), want) {
 				t.Errorf("without %s: %#v, want %q", lost, hint, want)
 			}
 		})

@@ -27,7 +27,7 @@ func refuseUnfit(ctx context.Context, t *runner.Target) error {
 	rejected := reconnection.CheckCertificateFile(ctx, t.Observer)
 	for _, f := range slices.Concat(hangs, rejected, state.overrideFindings(t.View, false)) {
 		if f.Stops&runner.Failover != 0 {
-			return runner.Refuse("%s", f.Text)
+			return f.Refuse()
 		}
 	}
 	return err

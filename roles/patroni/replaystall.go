@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/gauge"
@@ -103,7 +103,7 @@ func (s replayState) describeStall(ctx context.Context, o *runner.Observer) runn
 	return f.Cure("WAL replay has stalled on "+o.Host.Name, cure).Explain("%s", why)
 }
 
-func (s replayState) explain(ctx context.Context, o *runner.Observer) (why string, cure advice.Advice) {
+func (s replayState) explain(ctx context.Context, o *runner.Observer) (why string, cure advice.Text) {
 	switch {
 	case memberwatch.IsSuspended(ctx, o, s.PID):
 		return "Its startup process is suspended.", member.Logs(o.View).AdviseContinue(s.PID)

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
@@ -221,7 +221,7 @@ func showLimits(ctx context.Context, o *runner.Observer) (status runner.Status, 
 		return status, err
 	}
 	for _, f := range s.connectionFindings(server.Login()) {
-		status.Add(string(consult.MemberLimit), f.What)
+		status.Add(string(consult.MemberLimit), f.What.String())
 	}
 	return status, nil
 }

@@ -22,7 +22,7 @@ func TestStatusOfConnections(t *testing.T) {
 		found := runner.AllFindings(in.Action(t, "db1", "patroni", "status").Show(t.Context(),
 			in.Observer(t, "db1", "patroni", m)))
 		if len(found) != min(1, len(want)) ||
-			want != "" && (!strings.HasPrefix(found[0].Text, want) || found[0].Broken || found[0].Settles != 0) {
+			want != "" && (!strings.HasPrefix(found[0].String(), want) || found[0].Broken || found[0].Settles != 0) {
 			t.Errorf("%d free: %+v", free, found)
 		}
 		limits, err := in.Action(t, "db1", "patroni", consult.Limits).Show(t.Context(), in.Observer(t, "db1", "patroni", m))
@@ -48,7 +48,7 @@ func TestStatusOfEmptySegments(t *testing.T) {
 		in.Observer(t, "db1", "patroni", m)))
 	want := fmt.Sprintf("&& mv %s.ready %[1]s.done && mv %s.ready %[2]s.done'` on db1; then run `pgrun site.yml`; "+
 		"then run `pgrun backup.yml`", first, second)
-	if len(found) != 1 || !strings.HasSuffix(found[0].Text, want) || found[0].Stops != runner.Restore {
+	if len(found) != 1 || !strings.HasSuffix(found[0].String(), want) || found[0].Stops != runner.Restore {
 		t.Errorf("%+v", found)
 	}
 }
@@ -102,7 +102,7 @@ func TestStatusNamesADatabaseThatIsReadOnlyForItsOwner(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if f, found := findFinding(status, "read_only"); found != (c.want != "") || !strings.Contains(f.Text, c.want) {
+		if f, found := findFinding(status, "read_only"); found != (c.want != "") || !strings.Contains(f.String(), c.want) {
 			t.Errorf("%s, %s: got %q", c.database, c.scope, f.Text)
 		}
 	}

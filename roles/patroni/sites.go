@@ -3,10 +3,10 @@ package patroni
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
@@ -187,12 +187,12 @@ func preferredSiteNotes(v *runner.View, c rest.Cluster) []runner.Note {
 	if !isAtOtherSite(v) || c.Leader() != v.Host.Name {
 		return nil
 	}
-	advice := "no member there can take over now"
+	next := advice.Say("no member there can take over now")
 	if to := candidateAt(preferredSite(v), v, c); to != "" {
-		advice = "to move it, run `pgrun switchover.yml -e to=" + to + "`"
+		next = advice.Format("to move it, run `pgrun switchover.yml -e to=%s`", to)
 	}
-	return []runner.Note{{Subject: "preferred site", Text: fmt.Sprintf(
-		"the leader %s is at %s, and the preferred site is %s; %s", v.Host.Name, v.Host.Site, preferredSite(v), advice)}}
+	return []runner.Note{{Subject: "preferred site", Text: advice.Format(
+		"the leader %s is at %s, and the preferred site is %s; %s", v.Host.Name, v.Host.Site, preferredSite(v), next)}}
 }
 
 // candidateAt returns a member at the site that can become the leader, preferably a synchronous one, or "" if there is

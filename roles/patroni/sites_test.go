@@ -205,7 +205,7 @@ func TestStatusOfALeaderElsewhere(t *testing.T) {
 		status, err := c.Action(t, x.host, "patroni", "status").Show(t.Context(), c.Observer(t, x.host, "patroni", m))
 		for _, note := range status.Notes {
 			if note.Subject == "preferred site" {
-				got += note.Text
+				got += note.Text.String()
 			}
 		}
 		if err != nil || len(roletest.Faults(status)) > 0 || got != x.want {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
@@ -139,7 +139,7 @@ func (r *Role) applySlots(ctx context.Context, t *runner.Target) error {
 			drops = append(drops, clientslot.DropUndeclared(t, live.Find(name))...)
 		case slices.Contains(missing, name) && s.isBlocked(live):
 			// Not a failure: that would leave the leader out of the rest of the run, and after a promotion without backups.
-			t.Warn("%s", s.explainMissing(name, live).Text)
+			t.Warn("%s", s.explainMissing(name, live))
 		default:
 			names = append(names, name)
 		}

@@ -77,7 +77,7 @@ func validateTLS(v *runner.View) {
 
 func refuseUnmetTLS(_ context.Context, t *runner.Target) error {
 	if why := explainUnmetTLS(t.View); why != "" {
-		return runner.Refuse("%s", why)
+		return runner.Refusing("%s", why)
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
@@ -67,7 +68,7 @@ func (r *Role) takeBackup(ctx context.Context, t *runner.Target, kind string, to
 		return err
 	}
 	if isLeft {
-		t.Report("the "+kind+" backup continues in the background; `pgrun status` shows when it is complete", 0)
+		t.Advise("the %s backup continues in the background; `pgrun status` shows when it is complete", kind)
 		return nil
 	}
 	return r.reportBackup(ctx, t, kind)
@@ -106,8 +107,8 @@ func startJob(ctx context.Context, t *runner.Target, name string, j *job.Job) er
 	return t.Ensure(ctx, modules.Always(name, modules.Change{Label: label, Summary: summary, Apply: j.Start}))
 }
 
-func adviseOnJob(v *runner.View, unit string) string {
-	return fmt.Sprintf("the same command follows it again; to stop it, run `sudo systemctl stop %s` on %s", unit,
+func adviseOnJob(v *runner.View, unit string) advice.Text {
+	return advice.Format("the same command follows it again; to stop it, run `sudo systemctl stop %s` on %s", unit,
 		v.Host.Name)
 }
 
@@ -167,16 +168,17 @@ func backupError(ctx context.Context, r modules.Reader, t *runner.Target, kind s
 	if runner.IsRefused(why) {
 		return failed
 	}
-	advice := journald.NoCure(t.Host.Name, unit).String()
-	if cure, hasCure := errors.AsType[*modules.HintError](why); hasCure {
-		advice = cure.Hint
+	cure := journald.NoCure(t.Host.Name, unit)
+	if known := advice.From(why); known.IsHint {
+		cure = known.Advice()
 	} else if lost := findLostRepo(ctx, r, t.View); lost != nil {
-		advice = fmt.Sprintf("%v: make it available again", lost)
+		cure = advice.Format("%v: make it available again", lost)
 	}
 	if kind == "full" {
-		advice += "; then, to resume this backup (another type would discard its files), run `pgrun backup.yml -e type=full`"
+		cure = cure.Add(advice.Format("; then, to resume this backup (another type would discard its files), run `pgrun " +
+			"backup.yml -e type=full`"))
 	}
-	return modules.Hint(failed, "%s", advice)
+	return modules.Hint(failed, "%s", cure)
 }
 
 // findLostRepo returns why one of this host's repositories cannot be used, or nil.

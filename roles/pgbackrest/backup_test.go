@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 )
@@ -40,8 +41,9 @@ func TestBackupFails(t *testing.T) {
 		})
 		target, _ := c.Target(t, "backup1", "pgbackrest", h, false)
 		err := c.Action(t, "backup1", "pgbackrest", "backup").Do(t.Context(), target)
-		var hint *modules.HintError
-		if !errors.As(err, &hint) || !strings.HasSuffix(err.Error(), x.want) || !strings.Contains(hint.Hint, x.hint) {
+		var hint *advice.Problem
+		if !errors.As(err, &hint) || !strings.HasSuffix(err.Error(), x.want) || !strings.Contains(hint.Advice().String(),
+			x.hint) {
 			t.Errorf("%v (%+v), want %s (%s)", err, hint, x.want, x.hint)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/runner"
@@ -111,9 +112,9 @@ func TestCopyWithUnreachedTarget(t *testing.T) {
 	h.Say("FATAL:  recovery ended before configured recovery target was reached\nLOG:  shut down\n", "journalctl")
 	target, steps := c.Target(t, "backup1", "pgbackrest", h, false)
 	err := c.Action(t, "backup1", "pgbackrest", "copy").Do(t.Context(), target)
-	var hint *modules.HintError
+	var hint *advice.Problem
 	if !errors.As(err, &hint) || hint.Error() != "the archive ended before xid 700" ||
-		!strings.Contains(hint.Hint, "Run this again with another target, or choose an older backup") {
+		!strings.Contains(hint.Advice().String(), "Run this again with another target, or choose an older backup") {
 		t.Errorf("%v\n%s", err, steps)
 	}
 }

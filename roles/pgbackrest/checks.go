@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/pki"
@@ -139,7 +140,7 @@ func refuseOtherCA(ctx context.Context, t *runner.Target) error {
 			trusted, t.Host.Name)
 }
 
-func adviseOnOccupiedHost(v *runner.View, refusal *runner.Refusal) error {
+func adviseOnOccupiedHost(v *runner.View, refusal *advice.Problem) error {
 	return refusal.Next("use another host, or set cluster.guest_of to share this host").
 		Next("or, if that cluster no longer archives to this host, rename %s on %s and run this again. Keep that "+
 			"directory, since it has the password of the backups", layoutOf(v).Dir(), v.Host.Name)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
@@ -150,7 +151,7 @@ func newCopyJob(v *runner.View, c restore.Copy) *job.Job {
 	}
 	return &job.Job{
 		Unit: unit, Name: "the copy is ready", What: "the copy", IsServer: true, Gauge: backupstatus.GaugeOf(unit),
-		Advice: "the same command follows it again; " + backupstatus.AdviseEndCopy().String(), Outcome: outcome,
+		Advice: advice.Say("the same command follows it again; ").Add(backupstatus.AdviseEndCopy()), Outcome: outcome,
 	}
 }
 
@@ -203,7 +204,7 @@ func (r *Role) reportCopy(ctx context.Context, t *runner.Target, c restore.Copy)
 	for _, line := range r.tableRestoreCommands(t, major, leader) {
 		t.Report(line, 0)
 	}
-	t.Report("finally, "+backupstatus.AdviseEndCopy().String(), 0)
+	t.Advise("finally, %s", backupstatus.AdviseEndCopy())
 	return nil
 }
 

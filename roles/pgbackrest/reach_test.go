@@ -73,7 +73,7 @@ func TestStatusSaysHowFarARestoreGets(t *testing.T) {
 			t.Errorf("%s: %+v, want until %s", name, got, until)
 		}
 		if len(findings) != min(1, len(x.fault)) ||
-			x.fault != "" && (!strings.Contains(findings[0].Text, x.fault) || findings[0].Stops != runner.Restore) {
+			x.fault != "" && (!strings.Contains(findings[0].String(), x.fault) || findings[0].Stops != runner.Restore) {
 			t.Errorf("%s: %+v", name, findings)
 		}
 	}
@@ -100,7 +100,7 @@ func TestStatusNamesTheDamagedServer(t *testing.T) {
 		h := newMachine()
 		h.Say(strings.Replace(full, `"error":false`, `"error":true,"error-list":["base/5/16384"]`, 1), "pgbackrest", "info")
 		h.Say(logged, "journalctl")
-		if _, findings := showBackupHost(t, h); len(findings) != 1 || !strings.Contains(findings[0].Text, want) {
+		if _, findings := showBackupHost(t, h); len(findings) != 1 || !strings.Contains(findings[0].String(), want) {
 			t.Errorf("%+v, want %s", findings, want)
 		}
 	}

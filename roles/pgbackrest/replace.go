@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/hostcmd/archive"
@@ -141,7 +142,7 @@ func (r *Role) findNeededBackup(ctx context.Context, o *runner.Observer, has rep
 			return "full", fmt.Sprintf("%s lacks the files of the backup %s", p, removed), nil
 		}
 		reach, err := has.ReadReach(ctx, o, repo.Of(o.View), p.number)
-		lostHistory, isRefused := errors.AsType[*runner.Refusal](err)
+		lostHistory, isRefused := errors.AsType[*advice.Problem](err)
 		switch {
 		case isRefused:
 			kind, why = "incr", fmt.Sprintf("no moment before the next backup can be restored from %s, since %v. This run "+
@@ -317,7 +318,7 @@ func describeLostMoments(has repo.Stanza, old archive.Repository, gone []archive
 }
 
 // describeLoss says what a former host takes with it, and how to get that into the new repository.
-func (next successor) describeLoss(t *runner.Target, old archive.Repository, moments string) string {
+func (next successor) describeLoss(t *runner.Target, old archive.Repository, moments string) advice.Text {
 	const manual = "docs/backups.md#replace-the-backup-host"
 	loss := fmt.Sprintf("%s can no longer be restored, because their backups stay on the former backup host %s", moments,
 		old.Name)
@@ -328,11 +329,11 @@ func (next successor) describeLoss(t *runner.Target, old archive.Repository, mom
 	}
 	switch {
 	case next.Name == "":
-		return loss + ". To keep them, leave that host in the inventory until they have expired"
+		return advice.Say(loss + ". To keep them, leave that host in the inventory until they have expired")
 	case next.folder == "":
-		return fmt.Sprintf("%s. Unless you have copied its repository to %s, see %s", loss, next.Name, manual)
+		return advice.Format("%s. Unless you have copied its repository to %s, see %s", loss, next.Name, manual)
 	case old.Guest || next.Guest(): // their files have other owners
-		return fmt.Sprintf("%s. Also, %s. To copy the repository, see %s", loss, lack, manual)
+		return advice.Format("%s. Also, %s. To copy the repository, see %s", loss, lack, manual)
 	}
 	transfer := fmt.Sprintf("ssh %s sudo tar -C %s -c %s | ssh %s sudo tar -C %[2]s -x", old.Host, path.Dir(next.folder),
 		path.Base(next.folder), next.Address)
@@ -340,16 +341,16 @@ func (next successor) describeLoss(t *runner.Target, old archive.Repository, mom
 		"exit; done'", next.Address, next.folder, t.Cluster)
 	switch {
 	case t.Check && next.hasBackups:
-		return fmt.Sprintf("%s. Also, %s. Unless %s is lost, you can keep its backups in place of the backups that %s has "+
+		return advice.Format("%s. Also, %s. Unless %s is lost, you can keep its backups in place of the backups that %s has "+
 			"now (%s). Before site.yml, stop the service and timers of %[3]s, and run `%[6]s`; then run `%s`",
 			loss, lack, old.Name, next.Name, manual, setAside, transfer)
 	case t.Check:
-		return fmt.Sprintf("%s. Also, %s. Unless %s is lost, you can keep its backups (%s). Before site.yml, stop its "+
+		return advice.Format("%s. Also, %s. Unless %s is lost, you can keep its backups (%s). Before site.yml, stop its "+
 			"service and timers, and run `ssh %s 'id postgres || sudo useradd --system --user-group --home-dir "+
 			"/var/lib/postgresql --shell /bin/bash postgres'`; then run `%s`", loss, lack, old.Name, manual, next.Address,
 			transfer)
 	}
-	return fmt.Sprintf("%s. Also, %s. Unless %s is lost, you can get its backups back, in place of %sthe moments from "+
+	return advice.Format("%s. Also, %s. Unless %s is lost, you can get its backups back, in place of %sthe moments from "+
 		"this run until the copy (%s). When no backup is running, run `%s`; then run `%s`; then run `pgrun backup.yml`", loss,
 		lack, old.Name, own, manual, setAside, transfer)
 }
@@ -362,14 +363,14 @@ func hasTakenOver(p runner.Peer, old archive.Repository) bool {
 	return p.In("postgres") || p.In(group) && (p.Name == old.Name || strconv.Itoa(hostInfoOf(p).Answers) == old.Port)
 }
 
-func adviseOnFormerHost(cluster string, old archive.Repository) string {
+func adviseOnFormerHost(cluster string, old archive.Repository) advice.Text {
 	var suffix, unless string
 	if old.Guest {
 		suffix = "-" + cluster
 	} else if old.Port != strconv.Itoa(defaultPort) { // 0.4.0 did not record guests
 		unless = " If it was a guest, the units below are its owner's: see \"Remove a guest\" in docs/shared-backup-host.md."
 	}
-	return fmt.Sprintf("the former backup host %s gets no more WAL, but its service and timers still run.%s Unless the "+
+	return advice.Format("the former backup host %s gets no more WAL, but its service and timers still run.%s Unless the "+
 		"host is lost, run `sudo systemctl disable --now pgbackrest%s $(ls /etc/systemd/system | "+
 		"grep -xE 'pgrun-(backup-[a-z]+|missing-wal)%[3]s.timer')` on %s", old.Name, unless, suffix, old.Host)
 }

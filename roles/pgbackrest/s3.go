@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/packages/versions"
@@ -205,8 +206,8 @@ func (s *S3) checkInstalledVersion(ctx context.Context, o *runner.Observer) erro
 	if err != nil {
 		return err
 	}
-	return s.refuseVersion(o, version, "before you add this bucket, "+
-		"set apt_repo to a source that has a newer version, such as pgdg, and run `"+versions.UpgradeCommand(Name)+"`")
+	return s.refuseVersion(o, advice.Say(version).String(), advice.Format("before you add this bucket, set apt_repo to "+
+		"a source that has a newer version, such as pgdg, and run %s", versions.UpgradeCommand(Name)))
 }
 
 // checkCandidateVersion refuses a bucket name if apt would install a pgBackRest version that does not support the name.
@@ -222,8 +223,9 @@ func (s *S3) checkCandidateVersion(ctx context.Context, o *runner.Observer) erro
 	if offers["pgbackrest"].Installed != "" {
 		return s.checkInstalledVersion(ctx, o)
 	}
-	return s.refuseVersion(o, offers["pgbackrest"].Candidate, "set apt_repo to a source that has a newer version, such "+
-		"as pgdg")
+	return s.refuseVersion(o, advice.Say(offers["pgbackrest"].Candidate).String(),
+		advice.Say("set apt_repo to a source that has a newer version, such "+
+			"as pgdg"))
 }
 
 // precheckCandidateVersion is like checkCandidateVersion, but runs during the preflight checks, when the inventory's
@@ -239,11 +241,11 @@ func (s *S3) precheckCandidateVersion(ctx context.Context, o *runner.Observer) e
 	return s.checkCandidateVersion(ctx, o)
 }
 
-func (s *S3) refuseVersion(o *runner.Observer, version, advice string) error {
+func (s *S3) refuseVersion(o *runner.Observer, version string, cure advice.Text) error {
 	if !apt.Older(version, "2.58") {
 		return nil
 	}
 	return runner.Refusing("pgbackrest.s3.bucket %q has a dot, which needs pgBackRest 2.58 or later", s.Bucket).
 		Because("the version for %s is %s", o.Host.Name, apt.Upstream(version)).
-		Next("use a bucket without a dot").Next("or %s", advice)
+		Next("use a bucket without a dot").Next("or %s", cure)
 }

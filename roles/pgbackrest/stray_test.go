@@ -44,7 +44,7 @@ func TestStrayTimeline(t *testing.T) {
 		h.Say(has, "pgbackrest", "info")
 		s, err := c.Action(t, "backup1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "backup1", "pgbackrest", h))
 		s.Findings = slices.DeleteFunc(s.Findings, func(f runner.Finding) bool {
-			return strings.Contains(f.Text, "run `pgrun backup.yml`")
+			return strings.Contains(f.String(), "run `pgrun backup.yml`")
 		})
 		if reported := strings.Contains(strings.Join(roletest.Faults(s), ""),
 			"the archive has timeline 3, but the leader db1 is on timeline 2"); err != nil || reported != x.stray ||

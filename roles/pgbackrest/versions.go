@@ -41,8 +41,8 @@ func refuseOtherVersion(ctx context.Context, t *runner.Target) error {
 		return next.RefuseSource(differing[i], why)
 	}
 	refusal := runner.Refusing("%s", next.Describe(differing[0])).Because(why).
-		Next("to upgrade only pgBackRest, which restarts no database, run `%s%s`", versions.UpgradeCommand(Name),
-			excludeSilent(next.Peers.Own())).
+		Next("to upgrade only pgBackRest, which restarts no database, run %s",
+			versions.UpgradeCommand(Name, excludeSilent(next.Peers.Own())...)).
 		Next("then run site.yml again")
 	if next.HasBundle {
 		return refusal
@@ -51,7 +51,7 @@ func refuseOtherVersion(ctx context.Context, t *runner.Target) error {
 }
 
 // excludeSilent returns the --limit without which unreachable hosts would end an upgrade.
-func excludeSilent(peers versions.Peers) string {
+func excludeSilent(peers versions.Peers) []string {
 	pattern := ""
 	for _, peer := range peers {
 		if peer.Unknown != "" {
@@ -59,9 +59,9 @@ func excludeSilent(peers versions.Peers) string {
 		}
 	}
 	if pattern == "" {
-		return ""
+		return nil
 	}
-	return " -l 'all" + pattern + "'"
+	return []string{"-l", "all" + pattern}
 }
 
 // withUpgradeChecks adds to the "ready" action: an upgrade must not interrupt a running backup, or the WAL archiving of

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strconv"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/internal/status/audit"
@@ -29,8 +30,8 @@ func hasAdvisories(version string) bool {
 	return apt.Older(version, "1.26.1")
 }
 
-func upgradeAdvice() string {
-	return "when the package source has " + fixedVersions + ", run `" + versions.UpgradeCommand(Name) + "`"
+func upgradeAdvice() advice.Text {
+	return advice.Format("when the package source has %s, run %s", fixedVersions, versions.UpgradeCommand(Name))
 }
 
 // noteAdvisories is no fault, since a system may have no package with the fixes.
@@ -39,8 +40,8 @@ func noteAdvisories(ctx context.Context, r modules.Reader) []runner.Note {
 	if err != nil || !hasAdvisories(version) { // the service's status reports the error
 		return nil
 	}
-	return []runner.Note{{Subject: "security", Text: "whoever reaches the port of PgBouncer " + version +
-		" can stop all its clients (" + advisories + "): " + upgradeAdvice()}}
+	return []runner.Note{{Subject: "security", Text: advice.Format("whoever reaches the port of PgBouncer %s can stop "+
+		"all its clients (%s): %s", version, advisories, upgradeAdvice())}}
 }
 
 func auditAdvisories(ctx context.Context, r modules.Reader) audit.Result {
@@ -52,6 +53,6 @@ func auditAdvisories(ctx context.Context, r modules.Reader) audit.Result {
 		return audit.Judge(advisoriesCheck, true, "PgBouncer %s", version)
 	}
 	result := audit.Judge(advisoriesCheck, false, "PgBouncer %s has %s", version, advisories)
-	result.Fix.Advice = upgradeAdvice()
+	result.Fix.Advice = upgradeAdvice().String()
 	return result
 }

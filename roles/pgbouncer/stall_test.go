@@ -48,7 +48,7 @@ func TestStatusOfAPoolerThatAcceptsNobody(t *testing.T) {
 			status := c.Action(t, "lb1", "pgbouncer", "status")
 			found := runner.AllFindings(status.Show(t.Context(), c.Observer(t, "lb1", "pgbouncer", h)))
 			if len(found) != min(1, len(x.want)) ||
-				x.want != "" && (!strings.Contains(found[0].Text, x.want) || found[0].Stops|found[0].Hinders != runner.Writes) {
+				x.want != "" && (!strings.Contains(found[0].String(), x.want) || found[0].Stops|found[0].Hinders != runner.Writes) {
 				t.Errorf("%s: %+v", name, found)
 			}
 		})

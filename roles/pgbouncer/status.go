@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
@@ -208,7 +208,7 @@ func (r *Role) findPausesOf(ctx context.Context, o *runner.Observer, p process) 
 
 // adviseConsole explains how to run a console command for a database. It omits a database name with special
 // characters, since such a name could break out of the quotes and inject a command.
-func (r *Role) adviseConsole(host string, p process, command, name string) advice.Advice {
+func (r *Role) adviseConsole(host string, p process, command, name string) advice.Text {
 	console := fmt.Sprintf("sudo -u postgres psql -h %s -p %d -d pgbouncer", p.Sockets(), r.Port)
 	if !plainName.MatchString(name) {
 		return advice.RunOn(host, console).Say("; then enter " + command + " for that database")

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
@@ -176,7 +176,7 @@ func (r *Role) showLimits(ctx context.Context, o *runner.Observer) (status runne
 		kind = consult.PoolerLimit
 	}
 	for _, f := range r.findClientLimit(ctx, o) {
-		status.Add(string(kind), f.What)
+		status.Add(string(kind), f.What.String())
 	}
 	return status, nil
 }

@@ -52,7 +52,7 @@ func TestStatusOfWaitingClients(t *testing.T) {
 		found := runner.AllFindings(status.Show(t.Context(), c.Observer(t, "lb1", "pgbouncer", h)))
 		if len(found) != min(1, len(x.want)) {
 			t.Errorf("%s: %+v", name, found)
-		} else if x.want != "" && (!strings.Contains(found[0].Text, x.want) || found[0].Broken != (x.disabled != "") ||
+		} else if x.want != "" && (!strings.Contains(found[0].String(), x.want) || found[0].Broken != (x.disabled != "") ||
 			!strings.HasPrefix(fmt.Sprint(found[0].Hosts), x.hosts)) {
 			t.Errorf("%s: %+v", name, found[0])
 		}

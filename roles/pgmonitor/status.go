@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/service/alerts"
 	"github.com/pgrun/pgrun/modules"
@@ -143,9 +143,7 @@ func (r *Role) firingAlerts(ctx context.Context, o *runner.Observer) (map[string
 			name := clusterPrefix(cluster, a.Labels) + a.Labels["alertname"]
 			f := runner.Finding{Code: fault.AlertFiring, Object: identifyAlert(a.Labels), Layer: runner.LayerMonitoring}
 			f = f.With(name + ": " + a.Annotations["summary"])
-			if runbook := a.Annotations["runbook"]; runbook != "" {
-				f = f.Cure(f.Text, advice.Parse(runbook))
-			}
+			f = f.WithCure(alerts.Advise(a.Labels).Or(advice.Say(a.Annotations["runbook"])))
 			list[cluster] = append(list[cluster], f)
 		}
 	}
@@ -248,7 +246,7 @@ type target struct{ Labels targetLabels }
 
 type targetLabels struct{ Cluster, Job, Instance string }
 
-func describeUnscraped(what string, cure advice.Advice) []runner.Finding {
+func describeUnscraped(what string, cure advice.Text) []runner.Finding {
 	return []runner.Finding{runner.Finding{Code: fault.MetricsMissing, Layer: runner.LayerMonitoring}.Cure(what, cure)}
 }
 

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -259,7 +260,7 @@ func (w certSpec) handleSignError(ctx context.Context, t *runner.Target, present
 	signErr error,
 ) error {
 	end, holds := w.canDeferRenewal(present, &key.PublicKey, time.Now())
-	if interrupted := (*runner.FailureError)(nil); !holds || ctx.Err() != nil || errors.As(signErr, &interrupted) {
+	if interrupted := (*advice.Problem)(nil); !holds || ctx.Err() != nil || errors.As(signErr, &interrupted) {
 		return signErr
 	}
 	until := end.UTC().Format(time.DateTime) + " UTC"

@@ -77,7 +77,7 @@ func TestExpiryIsReportedAhead(t *testing.T) {
 		}
 		time.Sleep(2100 * day) // the CA has 83 days left, and a renewal must not hide that
 		countChanges(t, c, h)
-		if got := listFindings(t, c, h); len(got) != 1 || !strings.Contains(got[0].Text, "rotate-ca.yml") {
+		if got := listFindings(t, c, h); len(got) != 1 || !strings.Contains(got[0].String(), "rotate-ca.yml") {
 			t.Errorf("before the CA expires: %+v", got)
 		}
 		time.Sleep(70 * day)

@@ -13,7 +13,7 @@ package pki
 import (
 	"context"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/guard/foreign"
 	"github.com/pgrun/pgrun/internal/guard/groups"

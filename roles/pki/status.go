@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/service/naming"
 	"github.com/pgrun/pgrun/internal/status/details"
@@ -110,7 +110,7 @@ func findLimitingCA(c *x509.Certificate, trusted []*x509.Certificate) (first *x5
 	return first
 }
 
-func describeExpiry(v *runner.View, c runner.Certificate, name string, end time.Time, cure advice.Advice,
+func describeExpiry(v *runner.View, c runner.Certificate, name string, end time.Time, cure advice.Text,
 ) runner.Finding {
 	date := end.Format(time.DateOnly)
 	if time.Now().Before(end) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -43,7 +44,7 @@ func isRejectedByEtcd(ctx context.Context, o *runner.Observer) bool {
 	return balance < 0
 }
 
-func refuseOtherCA(v *runner.View, trusted, wanted *x509.Certificate) *runner.Refusal {
+func refuseOtherCA(v *runner.View, trusted, wanted *x509.Certificate) *advice.Problem {
 	return runner.Refusing("the hosts trust another CA").
 		Because("%s has %s, but pki.ca_certificate has %s", FolderOf(v).Authority(), identifyCA(trusted), identifyCA(wanted)).
 		Next("if the CA was rotated, update your checkout of the inventory and its secrets").

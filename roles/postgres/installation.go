@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/cluster"
@@ -162,7 +162,7 @@ func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Mo
 	case err != nil:
 		return nil, err
 	case why != "":
-		return nil, runner.Refuse("%s", why)
+		return nil, runner.Refusing("%s", why)
 	}
 	return r.Install(wanted.Major), nil
 }

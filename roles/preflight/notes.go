@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/runner"
@@ -16,11 +17,12 @@ func noteMachine(ctx context.Context, o *runner.Observer) (status runner.Status)
 	}
 	if isClockUnsynchronized(ctx, o) {
 		status.Notes = append(status.Notes, runner.Note{Subject: "clock",
-			Text: "no time server sets the clock of " + o.Host.Name + ": see timedatectl there, and os.time_servers"})
+			Text: advice.Say("no time server sets the clock of " + o.Host.Name +
+				": see timedatectl there, and os.time_servers")})
 	}
 	if newest := findNewestKernel(ctx, o); newest != o.Facts.Kernel {
 		status.Notes = append(status.Notes, runner.Note{Subject: "kernel",
-			Text: o.Host.Name + " runs the kernel " + o.Facts.Kernel + ", although it has " + newest})
+			Text: advice.Say(o.Host.Name + " runs the kernel " + o.Facts.Kernel + ", although it has " + newest)})
 	}
 	return status
 }

@@ -8,8 +8,8 @@ import (
 	"io/fs"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/status/details"
@@ -134,7 +134,7 @@ func (c check) asModule(o *runner.Observer) modules.Module {
 			return nil, err
 		}
 		if wrong != "" {
-			return nil, runner.Refuse("%s", wrong)
+			return nil, runner.Refusing("%s", wrong)
 		}
 		return nil, nil
 	}}

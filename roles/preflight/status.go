@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/host/mounts"
@@ -79,7 +79,7 @@ func (r *Role) readDiskStatus(ctx context.Context, o *runner.Observer) (status r
 			continue
 		case r.nearlyFull(disk) == "":
 			text := fmt.Sprintf("%s on %s %s", disk, o.Host.Name, disk.checkShare(filling))
-			status.Notes = append(status.Notes, runner.Note{Subject: "disk", Text: text})
+			status.Notes = append(status.Notes, runner.Note{Subject: "disk", Text: advice.Say(text)})
 			continue
 		default:
 			f = runner.Finding{Code: fault.DiskNearlyFull, Object: disk.mount, Kind: runner.FaultCause}

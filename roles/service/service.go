@@ -182,7 +182,7 @@ func (s Service) whyUnhealthy(ctx context.Context, o *runner.Observer) string {
 	if err != nil {
 		return err.Error()
 	}
-	return lists.Join(status.Findings, "; ", func(f runner.Finding) string { return f.Text })
+	return lists.Join(status.Findings, "; ", runner.Finding.String)
 }
 
 // versionMismatch returns "" if the running version is the installed one, and a description otherwise.

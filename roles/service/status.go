@@ -8,7 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/status/details"
 	"github.com/pgrun/pgrun/internal/status/observed"
@@ -57,7 +58,7 @@ func (s Service) explainDown(ctx context.Context, o *runner.Observer, down runne
 		return nil
 	}
 	// Its start waits for other hosts. The error would only repeat that it is not up.
-	causes, _ := s.Causes(ctx, o, errors.New(down.Text))
+	causes, _ := s.Causes(ctx, o, &down.Problem)
 	return causes
 }
 
@@ -148,7 +149,7 @@ func DownAs(
 	default:
 		f = f.Cure(what, advice.Say("to start it, ").Run("site.yml"))
 		if logged := quoteLastExit(ctx, o, u, unit); logged != "" {
-			f = f.Cure(what, f.Advice.Say("; ").Add(journald.More(o.Host.Name, unit))).Explain("It logged: %s", logged)
+			f = f.Cure(what, f.Advice().Say("; ").Add(journald.More(o.Host.Name, unit))).Explain("It logged: %s", logged)
 		}
 	}
 	if u.Running() { // it is starting
@@ -199,7 +200,7 @@ func RefuseForeign(ctx context.Context, o *runner.Observer, name, path, ours str
 	}
 	return runner.Refusing("%s on %s was written by somebody else", path, o.Host.Name).
 		Because("pgrun would replace the whole file").
-		Next("if the file is no longer needed, run `mv %s %[1]s.before` on %s", path, o.Host.Name).
+		Next("if the file is no longer needed, run `mv %s %[1]s.before` on %s", quote.ShellIfNeeded(path), o.Host.Name).
 		Next("then run pgrun again").
 		Next("or choose another host")
 }

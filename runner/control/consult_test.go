@@ -28,7 +28,7 @@ func (*consulted) Actions() []runner.Action {
 			status.Add("db1", "held by "+o.Host.Name)
 			return status, nil
 		}},
-		{Name: runner.ActionIdle, Do: func(context.Context, *runner.Target) error { return runner.Refuse("it is busy") }},
+		{Name: runner.ActionIdle, Do: func(context.Context, *runner.Target) error { return runner.Refusing("it is busy") }},
 	}
 }
 

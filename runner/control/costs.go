@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/change/cost"
 	"github.com/pgrun/pgrun/internal/playbookinfo"
@@ -122,8 +123,8 @@ func (r *run) refuseBackupLoss(cluster, host string) {
 	refusal := runner.Refusing("the loss of backups was not confirmed").
 		Because("that needs your consent, so nothing was changed").
 		Next("to keep the backups, undo the change in the inventory").
-		Next("or run this again with -e consent=%s", cluster)
-	r.dropHost(host, "", &workerFailure{convertRefusal(refusal)})
+		Next("or run this again %s", advice.Consent(cluster))
+	r.dropHost(host, "", refusal)
 	r.diagnosed.explainsFailure = true
 }
 

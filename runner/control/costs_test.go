@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/change/cost"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
@@ -61,7 +62,7 @@ func TestCostsAreAdmittedOrRefused(t *testing.T) {
 			hasWarned := slices.ContainsFunc(l.events, func(e runner.Event) bool {
 				return e.Event == runner.EventWarning && e.Why == "changing thing.text: hits db1, db2, db3"
 			})
-			if problems != "" || summary.Kinds[runner.KindRefused] != x.isRefused || hasWarned != (!x.check && !x.isRefused) {
+			if problems != "" || summary.Kinds[advice.KindRefused] != x.isRefused || hasWarned != (!x.check && !x.isRefused) {
 				t.Errorf("%s %+v, warned: %t", problems, summary, hasWarned)
 			}
 			if x.isRefused && !x.hasLimit && len(l.log) > 0 {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/run/wire"
@@ -165,7 +166,7 @@ func (r *run) openAssistant(ctx context.Context, host, role string, given map[st
 	}
 	l, err := r.startWorker(ctx, p.connections[host], may, peers, setup, rootAlways)
 	if err != nil {
-		if errors.Is(err, runner.ErrUnreachable) || ctx.Err() != nil {
+		if errors.Is(err, advice.KindUnreachable) || ctx.Err() != nil {
 			r.assistants.mu.Lock()
 			defer r.assistants.mu.Unlock()
 			r.assistants.lost[host] = err
@@ -303,7 +304,7 @@ func callAssistant(ctx context.Context, l *link, action wire.Action, answer *con
 	<-l.lost // no event follows
 	var reported *workerFailure
 	switch {
-	case errors.As(err, &reported) && reported.failure.Kind == runner.KindRefused:
+	case errors.As(err, &reported) && reported.failure.Kind == advice.KindRefused:
 		answer.Refusal = err.Error()
 	case err != nil:
 		answer.Unknown = cmp.Or(context.Cause(ctx), err).Error()

@@ -1,12 +1,12 @@
 package control
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/internal/status/diagnosis"
@@ -44,7 +44,7 @@ func (r *run) diagnoseClusters(ctx context.Context) {
 			r.concludeDiagnosis(ended, faults)
 			return
 		}
-		what := cmp.Or(passing.Finding.What, passing.Why) // its advice is premature
+		what := passing.Problem().What.String() // its advice is premature
 		r.emitEvent(runner.Event{
 			Event: runner.EventStart, Host: passing.Host, Step: runner.StepDiagnosis, Why: "waiting: " + what,
 			MS: time.Since(began).Milliseconds(),
@@ -58,7 +58,7 @@ func (r *run) diagnoseClusters(ctx context.Context) {
 // needsDiagnosis reports whether the run has to explain a failure, or to verify a change, and has not done so yet.
 func (r *run) needsDiagnosis(summary Summary) bool {
 	switch {
-	case summary.Kinds[runner.KindInterrupted], summary.Kinds[runner.KindLocked], r.diagnosed.explainsFailure:
+	case summary.Kinds[advice.KindInterrupted], summary.Kinds[advice.KindLocked], r.diagnosed.explainsFailure:
 		return false
 	case r.plan.hasScope(runner.Destroys), r.plan.bundles.writer != nil:
 		return false
@@ -143,7 +143,7 @@ func (r *run) concludeDiagnosis(ended diagnosis.Run, byCluster map[string][]runn
 		faults := ended.Relevant(byCluster[cluster])
 		broken := !ended.Failed && len(ended.Breaches(faults)) > 0
 		if broken {
-			r.kinds[runner.KindRefused] = true
+			r.kinds[advice.KindRefused] = true
 		}
 		folded := diagnosis.AddNextCommands(diagnosis.Fold(faults, ended.Hosts), ended.Hosts)
 		for _, e := range diagnosis.Flatten(folded) {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/status/observed"
 	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/runner"
@@ -40,8 +41,10 @@ func TestEveryRunEndsWithTheDiagnosis(t *testing.T) {
   hosts: {db1: {ansible_host: 10.0.0.1}, db2: {ansible_host: 10.0.0.2}}
 `
 	const change, fail = "{role: thing, action: change}", "patient"
-	effect := runner.Finding{Text: "effect", Layer: runner.LayerReplication, Broken: true, Hosts: []string{"db2"}}
-	broken := map[string][]runner.Finding{"db1": {effect}, "db2": {{Text: "cause", Layer: runner.LayerEtcd}}}
+	effect := runner.Finding{Layer: runner.LayerReplication, Broken: true, Hosts: []string{"db2"},
+		Problem: advice.Problem{What: advice.Say("effect")}}
+	broken := map[string][]runner.Finding{"db1": {effect}, "db2": {{Layer: runner.LayerEtcd,
+		Problem: advice.Problem{What: advice.Say("cause")}}}}
 	effect.Settles = time.Minute
 	for name, c := range map[string]struct {
 		patient
@@ -54,7 +57,7 @@ func TestEveryRunEndsWithTheDiagnosis(t *testing.T) {
 		"limited": {patient: patient{findings: broken}, role: change, limit: "db1", want: "map[] warning effect"},
 		"checked": {patient: patient{findings: broken}, role: change, check: true, want: "map[] "},
 		"minor": {
-			patient: patient{findings: map[string][]runner.Finding{"db2": {{Text: "minor"}}}},
+			patient: patient{findings: map[string][]runner.Finding{"db2": {{Problem: advice.Problem{What: advice.Say("minor")}}}}},
 			role:    change, want: "map[] warning minor",
 		},
 		"passing": {

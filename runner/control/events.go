@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/status/diagnosis"
@@ -26,7 +27,7 @@ func (r *run) forwardEvent(host, play string, e runner.Event) {
 		e.Cluster = ""
 	}
 	if e.Event != runner.EventStatus {
-		e.Finding = runner.Finding{}
+		e.Finding = runner.Finding{Problem: e.Finding.Problem}
 	}
 	e.Finding = sanitizeFinding(e.Finding, r.options.Verbosity > 0)
 	maps.DeleteFunc(e.Figures, func(name string, _ int64) bool { return !figureName.MatchString(name) })
@@ -76,7 +77,7 @@ func (r *run) countStep(host string, e runner.Event) {
 		counts.Skipped++
 	case runner.Failed:
 		counts.Failed++
-		kind := runner.KindFailed
+		kind := advice.KindFailed
 		if e.Failure != nil {
 			kind = e.Failure.Kind
 		}
@@ -107,22 +108,14 @@ func sanitizeFailure(f *runner.Failure) *runner.Failure {
 	known := *f
 	// Some kinds are reserved for the controller.
 	if !isWorkerKind(f.Kind) {
-		known.Kind = runner.KindFailed
-	}
-	// Only a refusal has What, Why and Next.
-	switch {
-	case f.Kind != runner.KindRefused:
-		known.What, known.Why, known.Next = "", "", nil
-	case f.What == "" && f.Hint == "":
-		known.What = f.Error
-	case f.What == "":
-		known.What, known.Next = f.Error, []string{f.Hint}
+		known.Kind = advice.KindFailed
 	}
 	return &known
 }
 
-func isWorkerKind(kind string) bool {
-	return slices.Contains([]string{runner.KindFailed, runner.KindRefused, runner.KindLocked, runner.KindInternal}, kind)
+func isWorkerKind(kind advice.Kind) bool {
+	return slices.Contains([]advice.Kind{advice.KindFailed, advice.KindRefused, advice.KindLocked, advice.KindInternal},
+		kind)
 }
 
 func (r *run) emitEvent(e runner.Event) {

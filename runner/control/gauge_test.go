@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -120,9 +121,9 @@ func TestStandstillFailsTheStep(t *testing.T) {
 				summary, took := l.runCopy(method, 3*time.Hour)
 				failures := ""
 				for _, e := range l.events {
-					failures += valueOrZero(e.Failure).Error
+					failures += valueOrZero(e.Failure).String()
 				}
-				if !summary.Kinds[runner.KindFailed] || took.Round(time.Minute) != 3*time.Hour+gauge.Standstill ||
+				if !summary.Kinds[advice.KindFailed] || took.Round(time.Minute) != 3*time.Hour+gauge.Standstill ||
 					!strings.Contains(failures, "copy made no progress for 10m0s (at 216 GB of 2.2 TB)") {
 					t.Errorf("after %s: %v, %s", took, summary.Kinds, failures)
 				}
@@ -153,7 +154,7 @@ func TestInterruptedWaitCanWarn(t *testing.T) {
 		for _, e := range l.events {
 			hasWarned = hasWarned || e.Why == "the copy goes on"
 		}
-		if !summary.Kinds[runner.KindInterrupted] || took > time.Hour+time.Minute || !hasWarned {
+		if !summary.Kinds[advice.KindInterrupted] || took > time.Hour+time.Minute || !hasWarned {
 			t.Errorf("after %s: %+v, warned: %t", took, summary, hasWarned)
 		}
 	})

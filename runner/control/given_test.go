@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -58,7 +59,7 @@ func TestRemovedHostMayBeUnreachable(t *testing.T) {
 	}
 	l.log, l.down = nil, []string{"db2"}
 	if summary, _ = l.run(threeHosts, removePlay, withVariables("host=db3")); len(l.log) > 0 ||
-		!summary.Kinds[runner.KindUnreachable] {
+		!summary.Kinds[advice.KindUnreachable] {
 		t.Errorf("begun without another: %q %+v", l.log, summary)
 	}
 }
@@ -113,7 +114,8 @@ func TestInterruptedForcedRunShowsHowToResume(t *testing.T) {
 			err         error
 		}{
 			{"force=true", "the same command again, with -e since=2000-01-01T00:00:00Z in place of force: it continues", errors.New("does not start")},
-			{"force=true", "the same command again, with -e since=2000-01-01T00:00:00Z in place of force: it continues", runner.Refuse("db3 does not answer")},
+			{"force=true", "the same command again, with -e since=2000-01-01T00:00:00Z in place of force: it continues",
+				runner.Refusing("db3 does not answer")},
 			{"since=2000-01-01T00:00:00Z", "the same command again: it continues", errors.New("does not start")},
 		} {
 			l.fail["db1"] = c.err

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -126,7 +127,7 @@ func TestAHostThatHangsIsUnreachable(t *testing.T) {
 				if problems != "" || time.Since(began) > 2*time.Minute {
 					t.Errorf("%s after %s", problems, time.Since(began))
 				}
-				if !summary.Kinds[runner.KindUnreachable] || len(summary.Kinds) != 1 || !summary.Hosts["db1"].Unreachable {
+				if !summary.Kinds[advice.KindUnreachable] || len(summary.Kinds) != 1 || !summary.Hosts["db1"].Unreachable {
 					t.Errorf("%+v", summary)
 				}
 				if !slices.ContainsFunc(l.events, func(e runner.Event) bool { return e.Event == runner.EventHost && e.Failure != nil }) {
@@ -178,10 +179,11 @@ func TestWorkerAnswersPingsWithoutProgress(t *testing.T) {
 				if took := time.Since(began); took > c.within || c.within-took > time.Minute {
 					t.Errorf("ended after %s, want about %s", took, c.within)
 				}
-				if !summary.Kinds[runner.KindUnreachable] || len(summary.Kinds) != 1 {
+				if !summary.Kinds[advice.KindUnreachable] || len(summary.Kinds) != 1 {
 					t.Errorf("%+v", summary)
 				}
-				if last := l.events[len(l.events)-1]; last.Failure == nil || !strings.Contains(last.Failure.Error, "makes no progress") {
+				if last := l.events[len(l.events)-1]; last.Failure == nil || !strings.Contains(last.Failure.Error(),
+					"makes no progress") {
 					t.Errorf("told %+v", last)
 				}
 			})
@@ -236,9 +238,9 @@ func replyingWith(lines ...string) fakeTransport {
 
 func TestAFailureIsAlwaysReported(t *testing.T) {
 	for name, failure := range map[string]string{
-		"not told in a step":      `{"kind":"failed","error":"broken"}`,
-		"stopped by nobody":       `{"kind":"interrupted","error":"the controller is gone"}`,
-		"a kind of another layer": `{"kind":"unreachable","error":"broken"}`,
+		"not told in a step":      `{"kind":"failed","what":[{"words":"broken"}]}`,
+		"stopped by nobody":       `{"kind":"interrupted","what":[{"words":"the controller is gone"}]}`,
+		"a kind of another layer": `{"kind":"unreachable","what":[{"words":"broken"}]}`,
 	} {
 		t.Run(name, func(t *testing.T) {
 			inSynctest(t, func(t *testing.T, l *lab) {
@@ -246,11 +248,11 @@ func TestAFailureIsAlwaysReported(t *testing.T) {
 					o.Transport = replyingWith(`{"done":{"failure":` +
 						failure + `}}`)
 				})
-				if !summary.Kinds[runner.KindFailed] || len(summary.Kinds) != 1 || summary.Hosts["db1"].Failed != 1 {
+				if !summary.Kinds[advice.KindFailed] || len(summary.Kinds) != 1 || summary.Hosts["db1"].Failed != 1 {
 					t.Errorf("%+v", summary)
 				}
 				reported := slices.IndexFunc(l.events, func(e runner.Event) bool { return e.Failure != nil })
-				if reported < 0 || l.events[reported].Failure.Kind != runner.KindFailed {
+				if reported < 0 || l.events[reported].Failure.Kind != advice.KindFailed {
 					t.Errorf("told %+v", l.events)
 				}
 			})
@@ -264,11 +266,11 @@ func TestASetUpThatFailsCounts(t *testing.T) {
 			o.Transport = fakeTransport(func(h fakeWorker) {
 				h.writeLine(`{"hello":{"version":"x"}}`)
 				h.readUntil("setup")
-				h.writeLine(`{"ready":{"failure":{"kind":"interrupted","error":"no"}}}`)
+				h.writeLine(`{"ready":{"failure":{"kind":"interrupted","what":[{"words":"no"}]}}}`)
 				h.readUntil("never")
 			})
 		})
-		if !summary.Kinds[runner.KindFailed] || len(summary.Kinds) != 1 || summary.Hosts["db1"].Failed != 1 {
+		if !summary.Kinds[advice.KindFailed] || len(summary.Kinds) != 1 || summary.Hosts["db1"].Failed != 1 {
 			t.Errorf("%+v", summary)
 		}
 	})

@@ -181,7 +181,8 @@ func TestRequestsToHoldClientsAreBounded(t *testing.T) {
 					h.readUntil("never")
 				})
 			})
-			if last := l.events[len(l.events)-1]; summary.OK() || last.Failure == nil || !strings.Contains(last.Failure.Error, c.want) {
+			if last := l.events[len(l.events)-1]; summary.OK() || last.Failure == nil || !strings.Contains(last.Failure.Error(),
+				c.want) {
 				t.Errorf("%+v, told %+v", summary, last.Failure)
 			}
 		})

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
@@ -46,21 +47,28 @@ func TestHostileHostNeitherHangsNorForges(t *testing.T) {
 	const hello, ready = `{"hello":{"version":"x"}}`, `{"ready":{}}`
 	cases := map[string]struct {
 		lines []string
-		kind  string // of the failure; "" for none
+		kind  advice.Kind // of the failure; "" for none
 	}{
-		"says nothing":        {nil, runner.KindUnreachable},
-		"garbage":             {[]string{"\x1b[2J{{{"}, runner.KindUnreachable},
-		"an endless line":     {[]string{strings.Repeat("x", 2<<20)}, runner.KindUnreachable},
-		"ready before hello":  {[]string{ready}, runner.KindUnreachable},
-		"ends after set-up":   {[]string{hello, ready}, runner.KindUnreachable},
-		"wrong answer":        {[]string{hello, ready, `{"surveyed":{}}`}, runner.KindUnreachable},
-		"made-up kind":        {[]string{hello, ready, `{"event":{"event":"step","state":"failed","failure":{"kind":"interrupted","error":"x"}}}`, `{"done":{}}`}, runner.KindFailed},
-		"too many answers":    {[]string{hello, ready, `{"done":{}}`, `{"done":{}}`, `{"done":{}}`}, ""},
-		"speaks for another":  {[]string{hello, ready, `{"event":{"event":"step","host":"db9","play":"p","state":"changed","step":"s"}}`, `{"done":{}}`}, ""},
-		"a recap of its own":  {[]string{hello, ready, `{"event":{"event":"recap","ok":false,"hosts":{"db9":{"failed":1}}}}`, `{"done":{}}`}, runner.KindUnreachable},
-		"a state of its own":  {[]string{hello, ready, `{"event":{"event":"step","state":"\u009b2J","step":"s"}}`, `{"done":{}}`}, runner.KindUnreachable},
-		"a note with a state": {[]string{hello, ready, `{"event":{"event":"note","state":"changed"}}`, `{"done":{}}`}, runner.KindUnreachable},
-		"a kind of its own":   {[]string{hello, ready, `{"done":{"failure":{"kind":"\u202efunny","error":"x"}}}`}, runner.KindUnreachable},
+		"says nothing":       {nil, advice.KindUnreachable},
+		"garbage":            {[]string{"\x1b[2J{{{"}, advice.KindUnreachable},
+		"an endless line":    {[]string{strings.Repeat("x", 2<<20)}, advice.KindUnreachable},
+		"ready before hello": {[]string{ready}, advice.KindUnreachable},
+		"ends after set-up":  {[]string{hello, ready}, advice.KindUnreachable},
+		"wrong answer":       {[]string{hello, ready, `{"surveyed":{}}`}, advice.KindUnreachable},
+		"made-up kind": {[]string{hello, ready,
+			`{"event":{"event":"step","state":"failed","failure":{"kind":"interrupted","what":[{"words":"x"}]}}}`,
+			`{"done":{}}`}, advice.KindFailed},
+		"too many answers": {[]string{hello, ready, `{"done":{}}`, `{"done":{}}`, `{"done":{}}`}, ""},
+		"speaks for another": {[]string{hello, ready,
+			`{"event":{"event":"step","host":"db9","play":"p","state":"changed","step":"s"}}`, `{"done":{}}`}, ""},
+		"a recap of its own": {[]string{hello, ready, `{"event":{"event":"recap","ok":false,"hosts":{"db9":{"failed":1}}}}`,
+			`{"done":{}}`}, advice.KindUnreachable},
+		"a state of its own": {[]string{hello, ready, `{"event":{"event":"step","state":"\u009b2J","step":"s"}}`,
+			`{"done":{}}`}, advice.KindUnreachable},
+		"a note with a state": {[]string{hello, ready, `{"event":{"event":"note","state":"changed"}}`, `{"done":{}}`},
+			advice.KindUnreachable},
+		"a kind of its own": {[]string{hello, ready, `{"done":{"failure":{"kind":"\u202efunny","what":[{"words":"x"}]}}}`},
+			advice.KindUnreachable},
 		"more than was asked": {slices.Repeat([]string{hello, ready, `{"done":{}}`}, 50), ""},
 	}
 	for name, c := range cases {
@@ -112,7 +120,8 @@ func TestHostOutputIsBounded(t *testing.T) {
 			if c.cut == "" != summary.OK() {
 				t.Fatalf("%+v", summary)
 			}
-			if last := l.events[len(l.events)-1]; c.cut != "" && (last.Failure == nil || !strings.Contains(last.Failure.Error, c.cut)) {
+			if last := l.events[len(l.events)-1]; c.cut != "" && (last.Failure == nil || !strings.Contains(last.Failure.Error(),
+				c.cut)) {
 				t.Errorf("told %+v", last)
 			}
 			held := 0
@@ -140,7 +149,7 @@ func TestRepeatsAreBounded(t *testing.T) {
 			})
 		})
 	})
-	if turns != maxRepeats+1 || !summary.Kinds[runner.KindUnreachable] {
+	if turns != maxRepeats+1 || !summary.Kinds[advice.KindUnreachable] {
 		t.Errorf("%d turns, kinds %v", turns, summary.Kinds)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -26,7 +27,7 @@ const (
 	maxRepeats     = 20       // times a host may ask to repeat an action, per run
 	maxFigures     = 20       // per event
 	maxSignsOfLife = 2        // per second; only more than these count as frames
-	maxNextSteps   = 20       // suggested steps per refusal
+	maxOverrides   = 20       // per refusal
 )
 
 // replyValidator checks and counts what a worker sends.
@@ -65,7 +66,7 @@ func (s *replyValidator) validate(play *string, r *wire.Reply) error {
 		return protocolError("more than %d frames or %d MiB in one play", maxFrames, maxBytes>>20)
 	}
 	for _, f := range failuresIn(r) {
-		if !isWorkerKind(f.Kind) && f.Kind != runner.KindUnreachable && f.Kind != runner.KindInterrupted {
+		if !isWorkerKind(f.Kind) && f.Kind != advice.KindUnreachable && f.Kind != advice.KindInterrupted {
 			return protocolError("a failure of kind %.20q", f.Kind)
 		}
 	}
@@ -170,11 +171,11 @@ func truncateReply(r *wire.Reply) int {
 		} {
 			limit(name, wire.MaxStep)
 		}
-		for _, text := range []*string{&e.Why, &e.Label.Reason, &e.Finding.Detail, &e.Finding.What, &e.Finding.Query} {
+		for _, text := range []*string{&e.Why, &e.Label.Reason, &e.Finding.Query} {
 			limit(text, wire.MaxWhy)
 		}
-		e.Finding.Advice = e.Finding.Advice.Truncate(wire.MaxWhy+len(wire.CutMark), wire.CutMark)
-		size += len(e.Finding.Advice.String())
+		e.Finding.Problem = wire.TruncateProblem(e.Finding.Problem, wire.MaxWhy)
+		size += len(e.Finding.String())
 		limit(&e.Diff, wire.MaxDiff)
 		limit(&e.Output, wire.MaxOutput)
 	}
@@ -187,20 +188,16 @@ func truncateReply(r *wire.Reply) int {
 		}
 	}
 	if d := r.Done; d != nil {
-		d.Overrides = d.Overrides[:min(len(d.Overrides), maxNextSteps)]
+		d.Overrides = d.Overrides[:min(len(d.Overrides), maxOverrides)]
 		for i := range d.Overrides {
 			limit(&d.Overrides[i].Variable, wire.MaxStep)
 			limit(&d.Overrides[i].Value, wire.MaxStep)
 		}
 	}
 	for _, f := range failuresIn(r) {
-		limit(&f.Error, wire.MaxError)
+		f.Problem = wire.TruncateProblem(f.Problem, wire.MaxError)
+		size += len(f.String())
 		limit(&f.Output, wire.MaxOutput)
-		limit(&f.Hint, wire.MaxWhy)
-		limit(&f.What, wire.MaxError)
-		limit(&f.Why, wire.MaxWhy)
-		f.Next = f.Next[:min(len(f.Next), maxNextSteps)]
-		limitAll(f.Next, wire.MaxWhy)
 		limitAll(f.Argv, wire.MaxArgv)
 	}
 	return size

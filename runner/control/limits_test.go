@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/modules"
@@ -31,8 +31,9 @@ func (*verboseRole) Apply(ctx context.Context, t *runner.Target) error {
 func (*verboseRole) Actions() []runner.Action {
 	return []runner.Action{{Name: "status", Show: func(context.Context, *runner.Observer) (runner.Status, error) {
 		return runner.Status{
-			Facts: []runner.Fact{{Name: "size", Value: "a fact"}}, Notes: []runner.Note{{Text: "a note"}},
-			Findings: []runner.Finding{{Text: "a fault"}}, Records: []runner.Record{{Type: "a record", Data: []byte("1")}},
+			Facts: []runner.Fact{{Name: "size", Value: "a fact"}}, Notes: []runner.Note{{Text: advice.Say("a note")}},
+			Findings: []runner.Finding{{Problem: advice.Problem{What: advice.Say("a fault")}}},
+			Records:  []runner.Record{{Type: "a record", Data: []byte("1")}},
 		}, nil
 	}}}
 }
@@ -62,36 +63,21 @@ func TestEveryEventOfAWorkerIsAdmitted(t *testing.T) {
 }
 
 func TestPartsOfARefusalAreLimited(t *testing.T) {
-	long := strings.Repeat("x", 2*wire.MaxError)
-	f := &runner.Failure{Kind: runner.KindRefused, What: long, Why: long, Next: slices.Repeat([]string{long}, 1000)}
+	long := advice.Say(strings.Repeat("x", 2*wire.MaxError))
+	f := &runner.Failure{Problem: advice.Problem{What: long, Why: long, Steps: slices.Repeat([]advice.Text{long, nil},
+		1000)}}
 	size := truncateReply(&wire.Reply{Event: &runner.Event{Failure: f}})
-	kept := len(f.What + f.Why + strings.Join(f.Next, ""))
-	if len(f.Next) != maxNextSteps || size != kept || kept > wire.MaxError+2*wire.MaxWhy+
-		(2+maxNextSteps)*len(wire.CutMark) {
-		t.Errorf("%d steps, %d bytes, of which %d are counted", len(f.Next), kept, size)
-	}
-}
-
-func TestOnlyRefusalsHaveParts(t *testing.T) {
-	for want, f := range map[string]runner.Failure{
-		"a|b|c":        {Kind: runner.KindRefused, Error: "a: b: c", What: "a", Why: "b", Next: []string{"c"}},
-		"unlike||wait": {Kind: runner.KindRefused, Error: "unlike", Hint: "wait"},
-		"unlike|":      {Kind: runner.KindRefused, Error: "unlike"},
-		"|":            {Kind: runner.KindFailed, Error: "full", What: "a", Why: "b", Next: []string{"c"}},
-	} {
-		known := sanitizeFailure(&f)
-		if got := strings.Join(append([]string{known.What, known.Why}, known.Next...), "|"); got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
+	if kept := len(f.String()); size != kept || kept > wire.MaxError+2*wire.MaxWhy+100 {
+		t.Errorf("%d steps, %d bytes, of which %d are counted", len(f.Steps), kept, size)
 	}
 }
 
 func TestFindingsOfAHostAreLimited(t *testing.T) {
 	long := strings.Repeat("x", 2*wire.MaxWhy)
-	e := &runner.Event{Finding: runner.Finding{Code: "<b>", Object: long, Query: long, Advice: advice.RunOn("db1", long)}}
+	e := &runner.Event{Finding: runner.Finding{Code: "<b>", Object: long, Query: long}.WithCure(advice.RunOn("db1", long))}
 	size := truncateReply(&wire.Reply{Event: e})
 	f := sanitizeFinding(e.Finding, true)
-	if kept := len(f.Object + f.Query + f.Advice.String()); size != kept || kept > wire.MaxStep+wire.MaxWhy+100 {
+	if kept := len(f.Object + f.Query + f.String()); size != kept || kept > wire.MaxStep+wire.MaxWhy+100 {
 		t.Errorf("%d bytes, of which %d are counted", kept, size)
 	}
 	if f.Code != fault.Other || sanitizeFinding(f, false).Query != "" {

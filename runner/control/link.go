@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -215,7 +216,7 @@ func (l *link) nextReply(ctx context.Context) (wire.Reply, error) {
 		if cause := context.Cause(ctx); errors.Is(cause, errHelloTimeout) {
 			return wire.Reply{}, l.unreachableError(cause)
 		}
-		return wire.Reply{}, &runner.FailureError{Kind: runner.KindInterrupted, Err: ctx.Err()}
+		return wire.Reply{}, advice.KindInterrupted.Wrap(ctx.Err())
 	}
 }
 
@@ -247,10 +248,8 @@ func (l *link) stop() {
 }
 
 func (l *link) unreachableError(err error) error {
-	return &runner.FailureError{
-		Kind: runner.KindUnreachable, Err: err,
-		Hint: "the host finishes the current step by itself; run pgrun again to continue from there",
-	}
+	return advice.KindUnreachable.Wrap(err).
+		Hint(advice.Say("the host finishes the current step by itself; run pgrun again to continue from there"))
 }
 
 // errHelloTimeout is the error for a worker that does not start in time.
@@ -297,7 +296,7 @@ func (l *link) sendSetup(ctx context.Context, peers [][]runner.Peer, setup wire.
 // workerFailure is a failure that a worker reported.
 type workerFailure struct{ failure *runner.Failure }
 
-func (e *workerFailure) Error() string { return e.failure.Error }
+func (e *workerFailure) Error() string { return e.failure.Error() }
 
 // fitsInFrame reports whether a setup message fits into one frame.
 func fitsInFrame(setup *wire.Setup) bool {

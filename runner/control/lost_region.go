@@ -8,8 +8,8 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/aws/roster"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/fault"
@@ -46,10 +46,7 @@ func AskForLostRegions(ctx context.Context, o Options) error {
 	if group.Wait(); len(hosts) == 0 || slices.Contains(failures, nil) {
 		return nil
 	}
-	if hint := failureOf(failures[0]).Hint; hint != "" {
-		return fmt.Errorf("%s: %w: %s", hosts[0], failures[0], hint)
-	}
-	return fmt.Errorf("%s: %w", hosts[0], failures[0])
+	return fmt.Errorf("%s: %s", hosts[0], failureOf(failures[0]).Text())
 }
 
 func (r *run) readInstanceLists(ctx context.Context, to inventory.Connection, setup wire.Setup) error {
@@ -143,7 +140,7 @@ func (r *run) reportUnknownRegions() {
 	for cluster, hosts := range r.byCluster(r.plan.Hosts) {
 		if gap, isFound := r.plan.findUnknownRegion(cluster); isFound {
 			f := runner.Finding{Code: fault.StateUnknown, Layer: runner.LayerOther, Kind: runner.FaultUnknown}
-			f = f.Cure("the hosts in "+gap.Region+" are unknown, because EC2 cannot list them", advice.Parse(lostRegionAdvice))
+			f = f.Cure("the hosts in "+gap.Region+" are unknown, because EC2 cannot list them", advice.Format(lostRegionAdvice))
 			r.emitEvent(diagnosis.NewEvent(hosts[0], f.Explain("%v", gap.Err)))
 		}
 	}

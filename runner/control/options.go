@@ -11,6 +11,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
@@ -69,7 +70,7 @@ type Options struct {
 // Transport starts workers on hosts.
 type Transport interface {
 	// Open connects to a host and starts a worker there. The stream begins
-	// after the worker's token. An error may be a *runner.FailureError.
+	// after the worker's token. An error may be a *advice.Problem.
 	Open(ctx context.Context, c inventory.Connection, host string) (Stream, error)
 }
 
@@ -99,8 +100,8 @@ type Stream interface {
 type Summary struct {
 	Hosts map[string]runner.Counts
 	Check bool
-	// Kinds is the set of failure kinds that occurred (runner.KindFailed and so on).
-	Kinds map[string]bool
+	// Kinds is the set of failure kinds that occurred (advice.KindFailed and so on).
+	Kinds map[advice.Kind]bool
 }
 
 // OK reports whether nothing failed.

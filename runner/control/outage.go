@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -74,11 +75,11 @@ func checkOutages(ctx context.Context, plan *Plan, operator Operator) Summary {
 	}
 	report(runner.Event{
 		Event: runner.EventHost, Host: longest.Host, Play: longest.Play, State: runner.Failed,
-		Failure: convertRefusal(refusal),
+		Failure: failureOf(refusal),
 	})
 	counts := summary.Hosts[longest.Host]
 	counts.Failed++
-	summary.Hosts[longest.Host], summary.Kinds[runner.KindRefused] = counts, true
+	summary.Hosts[longest.Host], summary.Kinds[advice.KindRefused] = counts, true
 	return summary
 }
 
@@ -95,8 +96,4 @@ func outageOf(plan runner.Event) time.Duration {
 		return runner.EndlessOutage
 	}
 	return time.Duration(plan.MS) * time.Millisecond
-}
-
-func convertRefusal(r *runner.Refusal) *runner.Failure {
-	return &runner.Failure{Kind: runner.KindRefused, Error: r.Error(), What: r.What.Error(), Why: r.Why, Next: r.Steps}
 }

@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -11,7 +12,7 @@ import (
 func (r *run) isLockedOut() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.options.Check && r.kinds[runner.KindLocked]
+	return r.options.Check && r.kinds[advice.KindLocked]
 }
 
 // checkNotOvertaken sends a check's worker empty work, which fails if a real run has locked the host since.
@@ -20,7 +21,7 @@ func (r *run) checkNotOvertaken(ctx context.Context, l *link) error {
 		return nil
 	}
 	reply, _ := l.call(ctx, wire.Request{Apply: &wire.Apply{}}) // a lost host is reported if it has further work
-	if failure := valueOrZero(reply.Done).Failure; failure != nil && failure.Kind == runner.KindLocked {
+	if failure := valueOrZero(reply.Done).Failure; failure != nil && failure.Kind == advice.KindLocked {
 		return &workerFailure{failure}
 	}
 	return nil
@@ -30,7 +31,7 @@ func (r *run) checkNotOvertaken(ctx context.Context, l *link) error {
 // a switchover, for example, also changes what the hosts see that it does not lock.
 func (r *run) discardIfOvertaken(ctx context.Context) {
 	summary := r.summary()
-	if !summary.Check || summary.Kinds[runner.KindInterrupted] || summary.OK() && !summary.Changed() {
+	if !summary.Check || summary.Kinds[advice.KindInterrupted] || summary.OK() && !summary.Changed() {
 		return
 	}
 	if !r.isLockedOut() {
@@ -45,14 +46,14 @@ func (r *run) discardIfOvertaken(ctx context.Context) {
 		return
 	}
 	r.mu.Lock()
-	delete(r.kinds, runner.KindFailed)
-	delete(r.kinds, runner.KindRefused)
+	delete(r.kinds, advice.KindFailed)
+	delete(r.kinds, advice.KindRefused)
 	for _, counts := range r.counts {
 		counts.Changed = 0
 	}
 	r.mu.Unlock()
 	why := "the check has no result because of another run: repeat the check when that run has ended"
-	if summary.Changed() || summary.Kinds[runner.KindFailed] || summary.Kinds[runner.KindRefused] {
+	if summary.Changed() || summary.Kinds[advice.KindFailed] || summary.Kinds[advice.KindRefused] {
 		why += ". Disregard the changes and failures above"
 	}
 	r.emitEvent(runner.Event{Event: runner.EventWarning, Why: why})

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -20,7 +21,7 @@ func TestRealRunOvertakesCheck(t *testing.T) {
 	}{
 		"on the busy host":        {host: "db3"},
 		"on a host without work":  {host: "db1"},
-		"while a host is refused": {host: "db1", fault: runner.Refuse("there is no leader")},
+		"while a host is refused": {host: "db1", fault: runner.Refusing("there is no leader")},
 	} {
 		check, other := newLab(t), newLab(t)
 		other.lock, check.rank["db3"], check.fail["db3"] = check.lock, 1, c.fault
@@ -34,7 +35,7 @@ func TestRealRunOvertakesCheck(t *testing.T) {
 		isExplained := slices.ContainsFunc(check.events, func(e runner.Event) bool {
 			return e.Event == runner.EventWarning && strings.Contains(e.Why, "Disregard the changes")
 		})
-		if !maps.Equal(summary.Kinds, map[string]bool{runner.KindLocked: true}) || summary.Changed() || !isExplained {
+		if !maps.Equal(summary.Kinds, map[advice.Kind]bool{advice.KindLocked: true}) || summary.Changed() || !isExplained {
 			t.Errorf("%s: the check: %+v, explained: %v", name, summary, isExplained)
 		}
 	}

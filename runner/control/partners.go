@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/guard/partner"
@@ -247,7 +248,7 @@ func (p *Plan) hasScope(scope runner.Scope) bool {
 
 // splitBrainRefusal returns a refusal if a cluster accepts writes although its partner does too, or has taken over and
 // is stopped. Otherwise it returns nil.
-func (r *run) splitBrainRefusal(cluster string) *runner.Refusal {
+func (r *run) splitBrainRefusal(cluster string) *advice.Problem {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	first, second := min(cluster, r.plan.fleet.partners[cluster]), max(cluster, r.plan.fleet.partners[cluster])
@@ -265,8 +266,8 @@ func (r *run) splitBrainRefusal(cluster string) *runner.Refusal {
 	case newer.Primary == "":
 		return runner.Refusing("%s (%s) accepts writes, but %s has taken over from it by a failover, and is down",
 			older.Name, older.Primary, newer.Name).Because("%s lacks the commits since that failover", older.Name).
-			Next("bring %s back, which fences %s: `pgrun start.yml %s`; or, if stop.yml did not stop it, use site.yml",
-				newer.Name, older.Name, r.plan.limitFlag(newer.Name)).Next(rejoin, older.Name)
+			Next("bring %s back, which fences %s: `pgrun start.yml -l %s`; or, if stop.yml did not stop it, use site.yml",
+				newer.Name, older.Name, r.plan.formatLimit(newer.Name)).Next(rejoin, older.Name)
 	case !isSuperseded:
 		return refusal.Next("choose the cluster that stays primary, and fence the other: `pgrun region-failover.yml -e "+
 			"to=NAME -e consent=NAME`").Next(rejoin, "OTHER")
@@ -282,8 +283,7 @@ func (r *run) reportSplitBrain() {
 			class := runner.Finding{
 				Code: fault.TwoPrimaryClusters, Layer: runner.LayerProcedure, Kind: runner.FaultCause, Broken: true, Certain: true,
 			}
-			f := runner.AllFindings(runner.Status{}, class.Wrap(refusal))[0]
-			r.emitEvent(diagnosis.NewEvent(r.sides[cluster].Primary, f))
+			r.emitEvent(diagnosis.NewEvent(r.sides[cluster].Primary, class.From(refusal)))
 		}
 	}
 }
@@ -305,9 +305,7 @@ func (r *run) guardSplitBrain(ctx context.Context) {
 		if refusal == nil || len(r.plan.intentFor(cluster).Actions) == 0 {
 			continue
 		}
-		r.dropHost(l.host, "", &workerFailure{&runner.Failure{
-			Kind: runner.KindRefused, Error: refusal.Error(), What: refusal.What.Error(), Why: refusal.Why, Next: refusal.Steps,
-		}})
+		r.dropHost(l.host, "", refusal)
 		r.stop()
 		return
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/internal/run/wire"
@@ -242,7 +243,7 @@ func (r *run) failHost(l *link, play playbooks.Play, err error) {
 func (r *run) isAlreadyReported(host string, failure *runner.Failure) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.counts[host].Failed > 0 || r.stopped && failure.Kind == runner.KindInterrupted
+	return r.counts[host].Failed > 0 || r.stopped && failure.Kind == advice.KindInterrupted
 }
 
 // listFailed returns the hosts of a cluster that have failed in this run or are unreachable. The caller must hold r.mu.
@@ -365,8 +366,7 @@ func (r *run) reportHeldRefusals() {
 	for i, refusal := range held {
 		failure := sanitizeFailure(refusal.failure)
 		if options = append(options, refusal.options...); isComplete && i == len(held)-1 && len(options) > 0 {
-			offer := override.Offer(options)
-			failure.Error, failure.Next = failure.Error+"; "+offer, append(failure.Next, offer)
+			failure.Problem = *failure.Advise(override.Offer(options))
 		}
 		r.dropHost(refusal.host, refusal.play, &workerFailure{failure})
 	}

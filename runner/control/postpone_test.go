@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
@@ -58,7 +59,7 @@ func TestEarlyGatesRunBeforeTheFirstHostActs(t *testing.T) {
 	l.rank = map[string]int{"db1": 2, "db3": 1}
 	l.early = map[string]error{"db1": errors.New("a transaction has been open for 600 s")}
 	summary, _ := l.run(threeHosts, "- {hosts: all, roles: [{role: thing, action: restart}]}\n", nil)
-	if len(l.log) > 0 || !summary.Kinds[runner.KindRefused] || summary.Hosts["db1"].Failed != 1 {
+	if len(l.log) > 0 || !summary.Kinds[advice.KindRefused] || summary.Hosts["db1"].Failed != 1 {
 		t.Errorf("did %q, %+v", l.log, summary)
 	}
 }

@@ -3,12 +3,12 @@ package control
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"iter"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/run/wire"
@@ -101,8 +101,7 @@ func (r *run) guardDowntime() {
 		refusal := *l.downtime
 		others := slices.DeleteFunc(r.plan.clustersOf(r.plan.Hosts), func(name string) bool { return name == cluster })
 		if len(others) > 0 {
-			step := "or leave that cluster out: " + r.plan.limitFlag(others...)
-			refusal.Next, refusal.Error = append(refusal.Next, step), refusal.Error+"; "+step
+			refusal.Problem = *refusal.Next("or leave that cluster out: -l %s", r.plan.formatLimit(others...))
 		}
 		r.dropHost(l.host, "", &workerFailure{&refusal})
 		r.diagnosed.explainsFailure = true // a diagnosis would repeat the refusal
@@ -140,14 +139,14 @@ func (r *run) queryProcedureState(ctx context.Context, l *link, intent wire.Inte
 
 // warnOfOpenProcedure says how to go on after ^C, which gets no diagnosis. A stopped worker reads no state any more.
 func (r *run) warnOfOpenProcedure() {
-	if r.options.Check || !r.summary().Kinds[runner.KindInterrupted] {
+	if r.options.Check || !r.summary().Kinds[advice.KindInterrupted] {
 		return
 	}
 	for _, p := range r.options.Registry.Procedures() {
 		if p.UndoPlaybook != "" && p.Playbook == filepath.Base(r.options.Playbook.Path) {
-			r.emitEvent(runner.Event{Event: runner.EventWarning, Why: fmt.Sprintf("^C does not undo what %s has begun, "+
+			r.warnf("^C does not undo what %s has begun, "+
 				"or stop its jobs: the same command continues it, and `pgrun status` shows whether `pgrun %s` rolls it back",
-				p.Playbook, p.UndoPlaybook)})
+				p.Playbook, p.UndoPlaybook)
 		}
 	}
 }
@@ -242,14 +241,14 @@ func (p *Plan) clustersOf(hosts []string) []string {
 // limitChoices returns one suggested -l flag for each cluster that the hosts belong to.
 func (p *Plan) limitChoices(hosts []string) string {
 	list := lists.Map(p.clustersOf(hosts), func(cluster string) string {
-		return p.limitFlag(cluster) + " (" + cluster + ")"
+		return "-l " + p.formatLimit(cluster) + " (" + cluster + ")"
 	})
 	return joinFirstFew(list)
 }
 
-// limitFlag returns the -l flag that selects the run's hosts in the given clusters.
-func (p *Plan) limitFlag(clusters ...string) string {
-	return "-l " + strings.Join(slices.DeleteFunc(slices.Clone(p.Hosts), func(host string) bool {
+// formatLimit returns the pattern of -l that selects the run's hosts in the given clusters.
+func (p *Plan) formatLimit(clusters ...string) string {
+	return strings.Join(slices.DeleteFunc(slices.Clone(p.Hosts), func(host string) bool {
 		return !slices.Contains(clusters, p.Cluster(host))
 	}), ",")
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -135,11 +136,11 @@ func TestAnOpenProcedureRefusesOtherRuns(t *testing.T) {
 		got, played := "", false
 		for _, e := range l.events {
 			if played = played || e.Event == runner.EventPlay; e.Failure != nil {
-				got += e.Failure.Error
+				got += e.Failure.Error()
 			}
 		}
 		refused := c.want != ""
-		if problems != "" || got != c.want || played == refused || summary.Kinds[runner.KindRefused] != refused {
+		if problems != "" || got != c.want || played == refused || summary.Kinds[advice.KindRefused] != refused {
 			t.Errorf("%s: %s refused with %q, played %v, %+v", name, problems, got, played, summary)
 		}
 	}

@@ -72,7 +72,8 @@ func TestRequestsForConnectionsAreBounded(t *testing.T) {
 			h.readUntil("never")
 		})
 	})
-	if last := l.events[len(l.events)-1]; summary.OK() || last.Failure == nil || !strings.Contains(last.Failure.Error, "more than 20 requests for a new connection") {
+	if last := l.events[len(l.events)-1]; summary.OK() || last.Failure == nil || !strings.Contains(last.Failure.Error(),
+		"more than 20 requests for a new connection") {
 		t.Errorf("%+v, told %+v", summary, last.Failure)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/run/wire"
@@ -177,7 +178,7 @@ func (r *run) runRebootStep(ctx context.Context, l *link, play playbooks.Play, t
 	affected := r.listAffected(l.host)
 	if missing := r.missingHosts(affected); len(missing) > 0 {
 		r.refuseForMissing(l, play, playPart{action: &turn}, missing)
-		return &workerFailure{&runner.Failure{Kind: runner.KindRefused}}
+		return &workerFailure{&runner.Failure{Problem: advice.Problem{Kind: advice.KindRefused}}}
 	}
 	for _, action := range []string{consult.AwaitIdle, runner.ActionIdle} {
 		if err := r.runPhase(ctx, play, affected, action); err != nil {
@@ -299,10 +300,8 @@ func (r *run) awaitBoot(
 	if err := r.connecting.Err(); err != nil {
 		return nil, err
 	}
-	return nil, &runner.FailureError{
-		Kind: runner.KindUnreachable, Err: fmt.Errorf("%s is not back %s after its reboot began: %s", host, timeout, state),
-		Hint: hint,
-	}
+	return nil, advice.KindUnreachable.Wrap(fmt.Errorf("%s is not back %s after its reboot began: %s", host, timeout,
+		state)).Hint(advice.Say(hint))
 }
 
 // openRebooted starts a worker on a host, provided that the host has rebooted.

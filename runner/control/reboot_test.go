@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -76,7 +77,7 @@ func TestRebootsFollowEachOther(t *testing.T) {
 		l.fail[fails] = errors.New("broken")
 		summary, problems := l.run(threeHosts, rebootPlay, nil)
 		if !slices.Equal(l.log, all[:steps]) || summary.OK() != (fails == "") ||
-			summary.Kinds[runner.KindUnreachable] != (fails == "boot db1") {
+			summary.Kinds[advice.KindUnreachable] != (fails == "boot db1") {
 			t.Errorf("%q fails: %q, %v %s", fails, l.log, summary.Kinds, problems)
 		}
 	}
@@ -115,7 +116,7 @@ func TestOnlyAttemptsThatSshdSawAreSlow(t *testing.T) {
 			if attempts = append(attempts, int(time.Since(began).Seconds())); len(attempts) > len(failures) {
 				return nil, nil
 			}
-			return nil, &runner.FailureError{Err: failures[len(attempts)-1]}
+			return nil, advice.From(failures[len(attempts)-1])
 		})
 		if want := []int{6, 12, 13, 14, 20}; err != nil || !slices.Equal(attempts, want) {
 			t.Errorf("attempts after %v s, want %v: %v", attempts, want, err)

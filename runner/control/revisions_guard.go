@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/change/revision"
 	"github.com/pgrun/pgrun/internal/host/release"
@@ -49,7 +50,7 @@ func (p *Plan) collectOverrides() {
 // together. An instance that configures itself only warns, since nobody is there to decide.
 func (r *run) refuseOlderRun(reviews []*review) {
 	for _, v := range reviews {
-		for _, refusal := range []*runner.Refusal{r.checkRelease(v), r.checkReversals(v)} {
+		for _, refusal := range []*advice.Problem{r.checkRelease(v), r.checkReversals(v)} {
 			if refusal == nil {
 				continue
 			}
@@ -57,14 +58,14 @@ func (r *run) refuseOlderRun(reviews []*review) {
 				r.warnf("%v. %s", refusal.What, refusal.Why)
 				continue
 			}
-			r.dropHost(v.hosts[0].name, "", &workerFailure{convertRefusal(refusal)})
+			r.dropHost(v.hosts[0].name, "", refusal)
 			r.diagnosed.explainsFailure = true // with old secrets, a diagnosis would find faults that the cluster lacks
 			r.stop()
 		}
 	}
 }
 
-func (r *run) checkRelease(v *review) *runner.Refusal {
+func (r *run) checkRelease(v *review) *advice.Problem {
 	newest := release.Number
 	hosts := v.listHosts(func(h *reviewedHost) bool {
 		own := slices.MaxFunc([]string{h.release, h.State.Release}, release.Compare)
@@ -89,7 +90,7 @@ func (r *run) checkRelease(v *review) *runner.Refusal {
 }
 
 // checkReversals refuses the keys of a stale inventory. It warns of those whose age cannot be told.
-func (r *run) checkReversals(v *review) *runner.Refusal {
+func (r *run) checkReversals(v *review) *advice.Problem {
 	var stale, doubtful, accepted []revision.Reversal
 	for _, found := range v.findReversals() {
 		switch {
@@ -138,7 +139,7 @@ func (v *review) findReversals() (all []revision.Reversal) {
 // caKey is the key whose old value would also keep the run from reaching the services.
 const caKey = "pki.ca_certificate"
 
-func refuseStale(cluster string, stale, accepted []revision.Reversal) *runner.Refusal {
+func refuseStale(cluster string, stale, accepted []revision.Reversal) *advice.Problem {
 	var proofs, numbers []string
 	why := describeReversals(stale)
 	for _, found := range stale {

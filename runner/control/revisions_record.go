@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/change/revision"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/runner"
@@ -75,7 +76,7 @@ func (r *run) findOutcome(cluster string, summary Summary) revision.Outcome {
 	hosts := r.byCluster(r.plan.Hosts)[cluster]
 	isFault := func(e runner.Event) bool { return e.Cluster == cluster && e.State == runner.Failed }
 	switch {
-	case summary.Kinds[runner.KindInterrupted]:
+	case summary.Kinds[advice.KindInterrupted]:
 		return revision.Interrupted
 	case summary.OK():
 		return revision.Finished

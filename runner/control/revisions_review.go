@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/change/revision"
 	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/internal/run/wire"
@@ -201,7 +202,7 @@ func (r *run) warnOfRecords(v *review) {
 }
 
 func (r *run) warnf(format string, args ...any) {
-	r.emitEvent(runner.Event{Event: runner.EventWarning, Why: fmt.Sprintf(format, args...)})
+	r.emitEvent(runner.Event{Event: runner.EventWarning}.Saying(advice.Format(format, args...)))
 }
 
 // showChanges reports each key with its costs. A cost of no changed key gets a line of its own.

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/change/revision"
 	"github.com/pgrun/pgrun/inventory"
@@ -159,7 +160,7 @@ func (r teamRun) wantWarning(texts ...string) {
 
 func (r teamRun) wantRefusal(texts ...string) {
 	r.t.Helper()
-	r.want(r.Kinds[runner.KindRefused] && !r.hasApplied, "a refusal before any change", texts)
+	r.want(r.Kinds[advice.KindRefused] && !r.hasApplied, "a refusal before any change", texts)
 }
 
 func (c checkout) readRecord(host string) string {

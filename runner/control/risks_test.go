@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -24,7 +25,7 @@ func (*risky) Apply(context.Context, *runner.Target) error { return nil }
 func (r *risky) Actions() []runner.Action {
 	check := func(_ context.Context, t *runner.Target) error {
 		if slices.Contains(r.refusing, t.Host.Name) {
-			return runner.Refuse("a second primary")
+			return runner.Refusing("a second primary")
 		}
 		var risks override.Risks
 		if slices.Contains(r.hosts, t.Host.Name) {
@@ -50,12 +51,12 @@ func runRiskyChecks(t *testing.T, refusing ...string) (refusals []string) {
 - {hosts: 'db1', any_errors_fatal: true, roles: [{role: back, action: check}]}
 - {hosts: 'db1,lb1', roles: [{role: back, action: delete}]}
 `, nil)
-	if problems != "" || len(l.log) > 0 || !summary.Kinds[runner.KindRefused] || summary.Kinds[runner.KindFailed] {
+	if problems != "" || len(l.log) > 0 || !summary.Kinds[advice.KindRefused] || summary.Kinds[advice.KindFailed] {
 		t.Fatalf("%s %+v after %q", problems, summary, l.log)
 	}
 	for _, e := range l.events {
 		if e.Failure != nil {
-			refusals = append(refusals, e.Host+": "+e.Failure.Error)
+			refusals = append(refusals, e.Host+": "+e.Failure.Error())
 		}
 	}
 	return refusals

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
@@ -129,25 +130,25 @@ func (r *run) refuseIfUnsafe(due []candidate, play playbooks.Play, p playPart, h
 func (r *run) reportStoppedAt(host string, err error, play playbooks.Play, p playPart, done map[string]bool,
 	rest []candidate) {
 	waiting := lists.Map(rest, func(c candidate) string { return c.link.host })
-	why := fmt.Sprintf("stopped at %s; done: %s; not touched: %s", host, joinHosts(slices.Sorted(maps.Keys(done))),
+	why := advice.Format("stopped at %s; done: %s; not touched: %s", host, joinHosts(slices.Sorted(maps.Keys(done))),
 		joinHosts(waiting))
 	var reported *workerFailure
-	refused := errors.As(err, &reported) && reported.failure.Kind == runner.KindRefused
+	refused := errors.As(err, &reported) && reported.failure.Kind == advice.KindRefused
 	switch again := " the same command again" + r.resumeHint(p) + ": it continues from there"; {
 	case p.once && (refused || r.options.Check): // nothing has taken effect
 		return
 	// A refusal has its own advice. Add to it only if resuming needs different -e variables.
 	case refused && r.resumeHint(p) == "":
 	case p.once: // it does not continue, but begins anew
-		why = fmt.Sprintf("%s did not finish on %s, but may have taken effect: see `pgrun status` before you run it again",
+		why = advice.Format("%s did not finish on %s, but may have taken effect: see `pgrun status` before you run it again",
 			p.action.Name, host)
 	case refused || r.isStopped():
-		why += ". Run" + again
+		why = why.Say(". Run" + again)
 	default: // the cause may be on another host
-		why += ". Repair the fault, then run" + again
+		why = why.Say(". Repair the fault, then run" + again)
 	}
-	r.emitEvent(runner.Event{Event: runner.EventNote, Play: play.Name, Role: p.action.Role, Action: p.action.Name,
-		Why: why})
+	r.emitEvent(runner.Event{Event: runner.EventNote, Play: play.Name, Role: p.action.Role, Action: p.action.Name}.
+		Saying(why))
 }
 
 // resumeHint tells the operator which -e variables to change in order to resume the run instead of starting over.
@@ -196,12 +197,8 @@ func (r *run) refuseForMissing(l *link, play playbooks.Play, p playPart, missing
 	}
 	r.forwardEvent(l.host, play.Name, runner.Event{
 		Event: runner.EventStep, Role: p.action.Role, Action: p.action.Name, Step: p.action.Name, State: runner.Failed,
-		Failure: &runner.Failure{
-			Kind: runner.KindRefused,
-			Error: fmt.Sprintf("this step interrupts a service, which is unsafe because %s %s",
-				strings.Join(missing, ", "), why),
-			Hint: hint,
-		},
+		Failure: failureOf(runner.Refusing("this step interrupts a service, which is unsafe because %s %s",
+			strings.Join(missing, ", "), why).Next("%s", hint)),
 	})
 }
 

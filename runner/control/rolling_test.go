@@ -82,7 +82,7 @@ func (s *switcher) Actions() []runner.Action {
 func TestNoteAfterAFailedSwitchover(t *testing.T) {
 	for want, result := range map[string]error{
 		"switchover did not finish on db1, but may have taken effect: see `pgrun status` before you run it again": io.EOF,
-		"": runner.Refuse("db2 cannot take over"),
+		"": runner.Refusing("db2 cannot take over"),
 	} {
 		l, got := newLab(t), ""
 		l.more = runner.Registry{{Name: "switcher", New: func() runner.Role { return &switcher{result} }}}

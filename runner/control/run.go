@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -9,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/inventory"
@@ -32,7 +34,7 @@ type run struct {
 	localLinks   []*link              // links whose workers run in this process
 	delegates    map[string]*delegate // by host
 	counts       map[string]*runner.Counts
-	kinds        map[string]bool
+	kinds        map[advice.Kind]bool
 	acted        map[string]bool        // clusters in which a host has run a rolling step
 	parked       map[string]wire.Parked // by cluster
 	sides        map[string]runner.Side // by cluster; only clusters whose partner is in the run
@@ -91,7 +93,8 @@ func runOnce(ctx context.Context, plan *Plan, operator Operator) Summary {
 func newRun(ctx context.Context, plan *Plan, operator Operator) *run {
 	r := &run{
 		plan: plan, options: plan.options, operator: operator, began: time.Now(), reporting: make(chan struct{}, 1),
-		links: map[string]*link{}, counts: map[string]*runner.Counts{}, kinds: map[string]bool{}, acted: map[string]bool{},
+		links: map[string]*link{}, counts: map[string]*runner.Counts{}, kinds: map[advice.Kind]bool{},
+		acted:       map[string]bool{},
 		sameVersion: plan.sameVersionRoles(), versions: map[string]map[string]string{}, delegates: map[string]*delegate{},
 		parked: map[string]wire.Parked{}, sides: map[string]runner.Side{}, unreachable: map[string]*runner.Failure{},
 	}
@@ -177,7 +180,7 @@ func (r *run) runPlays(ctx context.Context, reviews []*review) {
 func (r *run) announceEnd() {
 	summary := r.summary()
 	r.forEach(r.activeLinks(r.plan.Hosts), func(l *link) {
-		if summary.Hosts[l.host].Changed > 0 && !summary.Check && !summary.Kinds[runner.KindInterrupted] {
+		if summary.Hosts[l.host].Changed > 0 && !summary.Check && !summary.Kinds[advice.KindInterrupted] {
 			_ = l.send(wire.Request{Finished: true}) // a lost host logs that it has seen no end
 		}
 	})
@@ -211,7 +214,7 @@ func (r *run) waitForEnd(ctx context.Context, ended <-chan struct{}) {
 
 func (r *run) interrupt() {
 	r.mu.Lock()
-	r.kinds[runner.KindInterrupted] = true
+	r.kinds[advice.KindInterrupted] = true
 	r.mu.Unlock()
 	r.markInterrupted()
 	r.stop()
@@ -241,7 +244,7 @@ func (r *run) dropHost(host, play string, err error) {
 	failure := failureOf(err)
 	r.mu.Lock()
 	l := r.links[host]
-	if failure.Kind == runner.KindUnreachable && r.plan.mayBeLost(host) && l == nil {
+	if failure.Kind == advice.KindUnreachable && r.plan.mayBeLost(host) && l == nil {
 		r.mu.Unlock()
 		r.noteUnreachable(host, failure)
 		return
@@ -249,8 +252,8 @@ func (r *run) dropHost(host, play string, err error) {
 	delete(r.links, host)
 	r.kinds[failure.Kind] = true
 	switch failure.Kind {
-	case runner.KindInterrupted:
-	case runner.KindUnreachable:
+	case advice.KindInterrupted:
+	case advice.KindUnreachable:
 		r.counts[host].Unreachable, r.unreachable[host] = true, failure
 	default:
 		r.counts[host].Failed++
@@ -260,7 +263,7 @@ func (r *run) dropHost(host, play string, err error) {
 		l.abort(err)
 		r.notifyIfNoMembers(host)
 	}
-	if failure.Kind != runner.KindInterrupted {
+	if failure.Kind != advice.KindInterrupted {
 		r.emitEvent(runner.Event{Event: runner.EventHost, Host: host, Play: play, State: runner.Failed, Failure: failure})
 	}
 }
@@ -269,14 +272,11 @@ func failureOf(err error) *runner.Failure {
 	if reported, ok := errors.AsType[*workerFailure](err); ok {
 		return sanitizeFailure(reported.failure)
 	}
-	failure := &runner.Failure{Kind: runner.KindFailed, Error: err.Error()}
-	var known *runner.FailureError
-	switch {
-	case errors.As(err, &known):
-		failure.Kind, failure.Hint = known.Kind, known.Hint
-	case errors.Is(err, context.Canceled):
-		failure.Kind = runner.KindInterrupted
+	failure := &runner.Failure{Problem: *advice.From(err)}
+	if failure.Kind == "" && errors.Is(err, context.Canceled) {
+		failure.Kind = advice.KindInterrupted
 	}
+	failure.Kind = cmp.Or(failure.Kind, advice.KindFailed)
 	return failure
 }
 
@@ -304,9 +304,9 @@ func (r *run) connectHosts(hosts []string) {
 	}
 	group.Wait()
 	r.mu.Lock()
-	held := r.kinds[runner.KindLocked]
+	held := r.kinds[advice.KindLocked]
 	if len(r.gone) > 0 && len(r.links) == 0 && r.plan.hasScope(runner.OnSurvivors) {
-		r.kinds[runner.KindUnreachable] = true
+		r.kinds[advice.KindUnreachable] = true
 		for _, host := range r.gone {
 			r.counts[host].Unreachable = true
 		}

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/modules"
@@ -218,7 +219,7 @@ func (*clusterSection) Apply(context.Context, *runner.Target) error { return nil
 // Open starts a worker in this process, with a lock of its own for each host.
 func (l *lab) Open(ctx context.Context, _ inventory.Connection, host string) (Stream, error) {
 	if slices.Contains(l.down, host) {
-		return nil, &runner.FailureError{Kind: runner.KindUnreachable, Err: errors.New("no route to host")}
+		return nil, advice.KindUnreachable.Wrap(errors.New("no route to host"))
 	}
 	requests, in := io.Pipe()
 	out, replies := io.Pipe()
@@ -363,7 +364,7 @@ func TestRollingStepsIgnoreSerial(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	l.log, l.rank, l.down = nil, map[string]int{"db1": 1}, []string{"db2"}
-	if summary, _ := l.run(threeHosts, play, nil); len(l.log) > 0 || !summary.Kinds[runner.KindRefused] {
+	if summary, _ := l.run(threeHosts, play, nil); len(l.log) > 0 || !summary.Kinds[advice.KindRefused] {
 		t.Errorf("a turn with a host out of sight: %q %+v", l.log, summary)
 	}
 }
@@ -403,7 +404,7 @@ func TestFatalErrors(t *testing.T) {
 	}
 	l.log, l.fail, l.down, l.events = nil, nil, []string{"db3"}, nil
 	summary, _ := l.run(threeHosts, fatal, nil)
-	if len(l.log) != 0 || !summary.Kinds[runner.KindUnreachable] || len(summary.Kinds) != 1 {
+	if len(l.log) != 0 || !summary.Kinds[advice.KindUnreachable] || len(summary.Kinds) != 1 {
 		t.Errorf("begun without all hosts: %q %+v", l.log, summary)
 	}
 	if !slices.ContainsFunc(l.events, func(e runner.Event) bool { return e.Event == runner.EventNote && strings.Contains(e.Why, "db3") }) {
@@ -415,12 +416,12 @@ func TestFatalErrors(t *testing.T) {
 func TestRefusedRollingStepSuggestsNoRepair(t *testing.T) {
 	l := newLab(t)
 	l.rank = map[string]int{"db1": 1, "db2": 2}
-	l.fail["db2"] = runner.Refuse("db9 cannot take over")
+	l.fail["db2"] = runner.Refusing("db9 cannot take over")
 	summary, _ := l.run(threeHosts, restartPlay, nil)
 	reported := slices.ContainsFunc(l.events, func(e runner.Event) bool {
 		return e.Event == runner.EventNote && e.Why == "stopped at db2; done: db1; not touched: none"
 	})
-	if !reported || !summary.Kinds[runner.KindRefused] {
+	if !reported || !summary.Kinds[advice.KindRefused] {
 		t.Errorf("told %+v", l.events)
 	}
 }
@@ -438,7 +439,7 @@ func TestFailedRollingStepEndsTheRun(t *testing.T) {
 	if !slices.ContainsFunc(l.events, func(e runner.Event) bool { return e.Event == runner.EventNote && e.Why == want }) {
 		t.Errorf("told %+v", l.events)
 	}
-	if !summary.Kinds[runner.KindFailed] || summary.Hosts["db1"].Failed != 1 {
+	if !summary.Kinds[advice.KindFailed] || summary.Hosts["db1"].Failed != 1 {
 		t.Fatalf("%+v", summary)
 	}
 }
@@ -452,11 +453,11 @@ func TestMismatchedHostsEndTheRun(t *testing.T) {
 	l := newLab(t)
 	l.offer = map[string]string{"db1": "2.1", "db2": "2.0", "db3": "2.1"}
 	summary, _ := l.run(threeHosts, downloadPlay, nil)
-	if len(l.log) != 0 || !summary.Kinds[runner.KindRefused] {
+	if len(l.log) != 0 || !summary.Kinds[advice.KindRefused] {
 		t.Fatalf("did %q, %+v", l.log, summary)
 	}
 	want := "the hosts differ, so the action runs on none of them: thing: 2.0 on db2; 2.1 on db1, db3"
-	if !slices.ContainsFunc(l.events, func(e runner.Event) bool { return e.Failure != nil && e.Failure.Error == want }) {
+	if !slices.ContainsFunc(l.events, func(e runner.Event) bool { return e.Failure != nil && e.Failure.Error() == want }) {
 		t.Errorf("told %+v", l.events)
 	}
 }
@@ -480,9 +481,10 @@ func TestMatchingHostsContinueAndReport(t *testing.T) {
 func TestUnanimousActions(t *testing.T) {
 	const plays = "- {hosts: all, roles: [{role: thing, action: agree}]}\n- {hosts: all, roles: [thing]}\n"
 	l := newLab(t)
-	l.fail = map[string]error{"db2": runner.Refuse("not so")}
+	l.fail = map[string]error{"db2": runner.Refusing("not so")}
 	summary, _ := l.run(threeHosts, plays, nil)
-	if slices.ContainsFunc(l.log, func(line string) bool { return !strings.HasSuffix(line, " agrees") }) || !summary.Kinds[runner.KindRefused] {
+	if slices.ContainsFunc(l.log, func(line string) bool { return !strings.HasSuffix(line, " agrees") }) ||
+		!summary.Kinds[advice.KindRefused] {
 		t.Errorf("went on after a refusal: %q %+v", l.log, summary)
 	}
 	if !slices.ContainsFunc(l.events, func(e runner.Event) bool {
@@ -492,7 +494,7 @@ func TestUnanimousActions(t *testing.T) {
 	}
 	l.log, l.fail, l.down = nil, nil, []string{"db3"}
 	summary, _ = l.run(threeHosts, plays, nil)
-	if len(l.log) != 4 || !summary.Kinds[runner.KindUnreachable] || len(summary.Kinds) != 1 {
+	if len(l.log) != 4 || !summary.Kinds[advice.KindUnreachable] || len(summary.Kinds) != 1 {
 		t.Errorf("a host that is away: %q %+v", l.log, summary)
 	}
 }
@@ -501,12 +503,13 @@ func TestUnreachableHost(t *testing.T) {
 	l := newLab(t)
 	l.down = []string{"db2"}
 	summary, _ := l.run(threeHosts, restartPlay, nil)
-	if len(l.log) != 2 || !summary.Hosts["db2"].Unreachable || !summary.Kinds[runner.KindUnreachable] || len(summary.Kinds) != 1 {
+	if len(l.log) != 2 || !summary.Hosts["db2"].Unreachable || !summary.Kinds[advice.KindUnreachable] ||
+		len(summary.Kinds) != 1 {
 		t.Fatalf("nothing due: the others converge: %q %+v", l.log, summary)
 	}
 	l.log, l.rank["db1"] = nil, 1
 	summary, _ = l.run(threeHosts, restartPlay, nil)
-	if len(l.log) != 0 || !summary.Kinds[runner.KindRefused] {
+	if len(l.log) != 0 || !summary.Kinds[advice.KindRefused] {
 		t.Fatalf("a turn with a host out of sight: %q %+v", l.log, summary)
 	}
 }
@@ -552,8 +555,8 @@ func TestRollingStepAfterAFailure(t *testing.T) {
 	l := newLab(t)
 	l.fail["db1"], l.rank["db2"] = errors.New("broken"), 1
 	summary, _ := l.run(threeHosts, "- {hosts: all, roles: [thing]}\n"+restartPlay, nil)
-	if !summary.Kinds[runner.KindRefused] || !slices.ContainsFunc(l.events, func(e runner.Event) bool {
-		return e.Failure != nil && strings.HasSuffix(e.Failure.Error, "db1 failed earlier in this run")
+	if !summary.Kinds[advice.KindRefused] || !slices.ContainsFunc(l.events, func(e runner.Event) bool {
+		return e.Failure != nil && strings.HasSuffix(e.Failure.Error(), "db1 failed earlier in this run")
 	}) {
 		t.Errorf("%+v: %+v", summary, l.events)
 	}
@@ -573,7 +576,7 @@ func TestHeldLockStopsTheRunBeforeItBegins(t *testing.T) {
 	summary, _ := l.run(threeHosts, "- {hosts: all, roles: [thing]}\n", nil)
 	close(leave)
 	<-ended
-	if !summary.Kinds[runner.KindLocked] || strings.Contains(strings.Join(l.log, " "), "apply db1") {
+	if !summary.Kinds[advice.KindLocked] || strings.Contains(strings.Join(l.log, " "), "apply db1") {
 		t.Fatalf("%+v %q", summary, l.log)
 	}
 }

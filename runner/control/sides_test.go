@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -24,7 +25,7 @@ func (*sided) Validate(*runner.View) {}
 // Apply waits for the members on another host, and refuses on a member.
 func (s *sided) Apply(ctx context.Context, t *runner.Target) error {
 	if t.Host.In("postgres") {
-		return runner.Refuse("the source is not prepared")
+		return runner.Refusing("the source is not prepared")
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -81,7 +82,7 @@ func runSides(t *testing.T, epochs map[string]int64, play string, adjust func(*O
 	var reported []string
 	for _, e := range l.events {
 		if e.Failure != nil {
-			reported = append(reported, e.Failure.Error)
+			reported = append(reported, e.Failure.Error())
 		} else if e.Event == runner.EventStatus && e.State == runner.Failed && e.Step == "" {
 			reported = append(reported, e.Host+": "+e.Why)
 		}
@@ -93,7 +94,7 @@ func TestTwoPrimariesRefuseARun(t *testing.T) {
 	const play = "- {hosts: postgres, roles: [thing]}\n"
 	both := map[string]int64{"db1": 0, "db4": 7}
 	l, summary, reported := runSides(t, both, play, nil)
-	if len(l.log) > 0 || !summary.Kinds[runner.KindRefused] || len(reported) != 1 ||
+	if len(l.log) > 0 || !summary.Kinds[advice.KindRefused] || len(reported) != 1 ||
 		!strings.Contains(reported[0], "fence paris: `pgrun region-failover.yml -e to=milan -e consent=milan`") {
 		t.Errorf("%+v after %q: %q", summary, l.log, reported)
 	}
@@ -144,7 +145,7 @@ func TestTwoPrimariesAreAFaultOfBothSides(t *testing.T) {
 
 func TestAHostLearnsDuringItsWorkThatTheMembersHaveLeft(t *testing.T) {
 	_, summary, reported := runSides(t, nil, "- {hosts: 'db1,lb1', roles: [sided]}\n", nil)
-	if summary.Kinds[runner.KindFailed] || len(reported) != 1 || !summary.Kinds[runner.KindRefused] {
+	if summary.Kinds[advice.KindFailed] || len(reported) != 1 || !summary.Kinds[advice.KindRefused] {
 		t.Errorf("%+v: %q", summary, reported)
 	}
 }

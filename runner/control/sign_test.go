@@ -132,7 +132,8 @@ func TestRequestsForCertificatesAreBounded(t *testing.T) {
 			if !strings.Contains(heard, c.answer) || summary.OK() != (c.cut == "") {
 				t.Fatalf("heard %s, %+v", heard, summary)
 			}
-			if last := l.events[len(l.events)-1]; c.cut != "" && (last.Failure == nil || !strings.Contains(last.Failure.Error, c.cut)) {
+			if last := l.events[len(l.events)-1]; c.cut != "" && (last.Failure == nil || !strings.Contains(last.Failure.Error(),
+				c.cut)) {
 				t.Errorf("told %+v", last.Failure)
 			}
 		})

@@ -19,7 +19,7 @@ func (*signpost) Actions() []runner.Action {
 	return []runner.Action{{Name: "status", Show: func(_ context.Context, o *runner.Observer) (runner.Status, error) {
 		note := runner.Note{Subject: "sites", Figures: map[string]int64{"survives": 1}}
 		for p := range o.Each("") {
-			note.Text += p.Site + ";"
+			note.Text = note.Text.Say(p.Site + ";")
 		}
 		return runner.Status{Notes: []runner.Note{note}}, nil
 	}}}

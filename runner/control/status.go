@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/internal/run/wire"
@@ -115,7 +115,8 @@ func (r *run) compareVersions() {
 				Layer: runner.LayerArchive, Kind: runner.FaultCause, Certain: true, Hosts: members,
 			}
 			faults = append(faults, diagnosis.NewEvent(members[0], f.Cure(
-				"different versions of "+difference+". They are incompatible", advice.Run(versions.UpgradeArgs(role)...))))
+				"different versions of "+difference+". They are incompatible", advice.Format("run %s",
+					versions.UpgradeCommand(role)))))
 		}
 	}
 	r.mu.Unlock()

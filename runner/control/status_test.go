@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -39,7 +40,7 @@ func TestReadOnlyRun(t *testing.T) {
 		case e.Event == runner.EventStatus:
 			reported = append(reported, fmt.Sprintf("%s %s %s %s %s", e.Host, e.Role, e.Step, e.Why, e.State))
 		case e.Failure != nil:
-			reported = append(reported, e.Host+" "+e.Failure.Error)
+			reported = append(reported, e.Host+" "+e.Failure.Error())
 		}
 	}
 	slices.Sort(reported)
@@ -71,7 +72,9 @@ func (p *page) Actions() []runner.Action {
 		status.Add(runner.FactVersion, p.Version)
 		if p.Version == "" {
 			status.Findings = []runner.Finding{
-				{Text: "the disk is full", Layer: runner.LayerMachine, Kind: runner.FaultCause}, {Text: "it does not run"},
+				{Layer: runner.LayerMachine, Kind: runner.FaultCause,
+					Problem: advice.Problem{What: advice.Say("the disk is full")}},
+				{Problem: advice.Problem{What: advice.Say("it does not run")}},
 			}
 		}
 		return status, nil

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -43,7 +44,7 @@ func TestStopWhileConnecting(t *testing.T) {
 			inSynctest(t, func(t *testing.T, l *lab) {
 				l.wait = true
 				summary, late := runAndStop(l, transport)
-				if late > 10*time.Second || !summary.Kinds[runner.KindInterrupted] || len(summary.Kinds) != 1 {
+				if late > 10*time.Second || !summary.Kinds[advice.KindInterrupted] || len(summary.Kinds) != 1 {
 					t.Errorf("%+v after %s", summary, late)
 				}
 				if slices.ContainsFunc(l.events, func(e runner.Event) bool { return e.Failure != nil }) {
@@ -68,9 +69,10 @@ func TestStopLetsTheStepInFlightEnd(t *testing.T) {
 				h.writeLine(`{"pong":true,"step":1,"left":1800000000000}`)
 			}
 			h.writeLine(`{"event":{"event":"step","step":"apt","state":"changed"}}`)
-			h.writeLine(`{"done":{"failure":{"kind":"interrupted","error":"the run was stopped"}}}`)
+			h.writeLine(`{"done":{"failure":{"kind":"interrupted","what":[{"words":"the run was stopped"}]}}}`)
 		}))
-		if late < 10*time.Minute || !summary.Kinds[runner.KindInterrupted] || len(summary.Kinds) != 1 || summary.Hosts["db1"].Changed != 1 {
+		if late < 10*time.Minute || !summary.Kinds[advice.KindInterrupted] || len(summary.Kinds) != 1 ||
+			summary.Hosts["db1"].Changed != 1 {
 			t.Errorf("%+v after %s", summary, late)
 		}
 	})
@@ -88,7 +90,7 @@ func TestAStopIsBounded(t *testing.T) {
 		if most := 10*time.Minute + stepGrace + cleanupTimeout + 15*time.Second; late > most || late < 10*time.Minute {
 			t.Errorf("ended %s after the stop, want at most %s", late, most)
 		}
-		if !summary.Kinds[runner.KindInterrupted] || !summary.Kinds[runner.KindUnreachable] {
+		if !summary.Kinds[advice.KindInterrupted] || !summary.Kinds[advice.KindUnreachable] {
 			t.Errorf("%+v", summary)
 		}
 	})
@@ -109,7 +111,7 @@ func TestCancelEndsTheRunQuickly(t *testing.T) {
 			}}
 		})
 		if late := time.Since(began) - time.Minute; late < 0 || late > 2*cancelTimeout ||
-			!summary.Kinds[runner.KindInterrupted] || len(summary.Hosts) != 1 {
+			!summary.Kinds[advice.KindInterrupted] || len(summary.Hosts) != 1 {
 			t.Errorf("%+v after %s", summary, late)
 		}
 		time.Sleep(10 * time.Hour) // until everything is closed
@@ -129,11 +131,11 @@ func TestStoppedRollingStepBlamesNoHost(t *testing.T) {
 				h.readUntil("turn")
 				close(l.stop)
 				h.readUntil("stop")
-				h.writeLine(`{"done":{"failure":{"kind":"interrupted","error":"the run was stopped"}}}`)
+				h.writeLine(`{"done":{"failure":{"kind":"interrupted","what":[{"words":"the run was stopped"}]}}}`)
 				h.readUntil("never")
 			})
 		})
-		if !summary.Kinds[runner.KindInterrupted] || len(summary.Kinds) != 1 {
+		if !summary.Kinds[advice.KindInterrupted] || len(summary.Kinds) != 1 {
 			t.Errorf("%+v", summary)
 		}
 		notes := 0

@@ -85,7 +85,7 @@ func TestADrillKillsOneHost(t *testing.T) {
 		"the first of all":  {killableRole{ranks: map[string]int{"lb3": 0, "lb2": 0}}, "lb2 is killed"},
 		"none is due":       {killableRole{}, "not: the service to kill is not running on any other host of this run"},
 		"one may not": {killableRole{ranks: map[string]int{"lb1": 0},
-			early: runner.Refuse("a long transaction is open")}, "not: lb1: gate before strike: a long transaction is open"},
+			early: runner.Refusing("a long transaction is open")}, "not: lb1: gate before strike: a long transaction is open"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t)
@@ -119,7 +119,8 @@ func TestRequestsToKillAreBounded(t *testing.T) {
 					h.readUntil("never")
 				})
 			})
-		if last := l.events[len(l.events)-1]; summary.OK() || last.Failure == nil || !strings.Contains(last.Failure.Error, want) {
+		if last := l.events[len(l.events)-1]; summary.OK() || last.Failure == nil || !strings.Contains(last.Failure.Error(),
+			want) {
 			t.Errorf("%s: %+v, told %+v", action, summary, last.Failure)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/packages/versions"
@@ -184,20 +185,18 @@ func describeDifference(what string, hosts []string, values map[string]map[strin
 }
 
 func (r *run) refuseMismatch(host string, play playbooks.Play, p playPart, differences []string) {
-	hint := "remove the cause of that difference, then run the same command again"
+	hint := advice.Say("remove the cause of that difference, then run the same command again")
 	if p.action.Name == "download" { // this phase compares the versions that the mirrors offer
-		hint = "give all hosts the same package repository, wait until their mirrors agree, then run the same command again"
+		hint = advice.Say("give all hosts the same package repository, wait until their mirrors agree, " +
+			"then run the same command again")
 	}
 	if action, _ := r.lookupAction(playbooks.RoleEntry{Role: p.action.Role, Action: p.action.Name}); action.SameVersion {
-		hint = "run `" + versions.UpgradeCommand(p.action.Role) + "`, then run the same command again"
+		hint = advice.Format("run %s, then run the same command again", versions.UpgradeCommand(p.action.Role))
 	}
 	r.forwardEvent(host, play.Name, runner.Event{
 		Event: runner.EventStep, Role: p.action.Role, Action: p.action.Name, Step: "all hosts match", State: runner.Failed,
-		Failure: &runner.Failure{
-			Kind:  runner.KindRefused,
-			Error: "the hosts differ, so the action runs on none of them: " + strings.Join(differences, "; "),
-			Hint:  hint,
-		},
+		Failure: failureOf(runner.Refusing("the hosts differ, so the action runs on none of them: %s",
+			strings.Join(differences, "; ")).Advise(hint)),
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -32,14 +33,15 @@ func TestRunOnSurvivorsNeedsOneHost(t *testing.T) {
 		t.Errorf("%s %+v, did %q", problems, summary, l.log)
 	}
 	l.down = append(l.down, "db2")
-	if summary, _ = l.run(threeHosts, playOf("agree"), nil); !summary.Kinds[runner.KindUnreachable] {
+	if summary, _ = l.run(threeHosts, playOf("agree"), nil); !summary.Kinds[advice.KindUnreachable] {
 		t.Errorf("without any host: %+v", summary)
 	}
 }
 
 func TestARefusedFailoverGivesUpNoHost(t *testing.T) {
 	const hosts = "postgres: {hosts: {db1: {ansible_host: 10.0.0.1}, db2: {ansible_host: 10.0.0.2}}}"
-	aboutLost := map[string][]runner.Finding{"db2": {{Text: "db1 is silent", Hosts: []string{"db1"}}}}
+	aboutLost := map[string][]runner.Finding{"db2": {{Hosts: []string{"db1"},
+		Problem: advice.Problem{What: advice.Say("db1 is silent")}}}}
 	l := newLab(t)
 	l.down, l.more = []string{"db1"}, runner.Registry{
 		{Name: "rescue", New: func() runner.Role { return &rescue{runner.RemovesLost} }},

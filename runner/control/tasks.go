@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/plan"
@@ -124,9 +125,9 @@ type leaderSearch struct{ asked, found bool }
 // warnIfNoLeader warns if a play's leader-only tasks ran on no host.
 func (r *run) warnIfNoLeader(play playbooks.Play) {
 	if r.leader.asked && !r.leader.found && !r.options.Local && !r.isStopped() {
-		why := "pgrun_leader was true on no host of the play " + play.Name +
-			", so its tasks for the leader did not run: `pgrun status` shows the leader"
-		r.emitEvent(runner.Event{Event: runner.EventWarning, Play: play.Name, Why: why})
+		why := advice.Format("pgrun_leader was true on no host of the play %s, so its tasks for the leader did not run: "+
+			"`pgrun status` shows the leader", play.Name)
+		r.emitEvent(runner.Event{Event: runner.EventWarning, Play: play.Name}.Saying(why))
 	}
 	r.leader = leaderSearch{}
 }

@@ -104,7 +104,7 @@ func (l *taskLab) outputOf(host string) string {
 		switch {
 		case e.Host != host:
 		case e.Failure != nil:
-			said = append(said, "!"+e.Failure.Error)
+			said = append(said, "!"+e.Failure.Error())
 		case e.Output != "":
 			said = append(said, e.Output)
 		}

@@ -191,7 +191,7 @@ func TestAFailedProgramsOutputIsShownOnce(t *testing.T) {
 	l := newTaskLab(t, "site.yml", "- {hosts: a, gather_facts: false, tasks: [{getent: {database: nosuch}}]}")
 	l.play(nil)
 	for _, e := range l.events {
-		if e.Failure != nil && strings.Count(e.Failure.Error+e.Failure.Output, "Unknown database") == 1 {
+		if e.Failure != nil && strings.Count(e.Failure.Error()+e.Failure.Output, "Unknown database") == 1 {
 			return
 		}
 	}

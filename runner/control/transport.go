@@ -6,9 +6,9 @@ import (
 	"io"
 	"os"
 	"runtime"
-	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/hostcmd"
 	"github.com/pgrun/pgrun/internal/run/local"
 	"github.com/pgrun/pgrun/inventory"
@@ -43,7 +43,7 @@ func (r Remote) OpenTunnel(ctx context.Context, c inventory.Connection, host str
 
 func (r Remote) startBinary(ctx context.Context, c inventory.Connection, host, subcommand string) (Stream, error) {
 	if c.Unreachable != "" {
-		return nil, &runner.FailureError{Kind: runner.KindUnreachable, Err: errors.New(c.Unreachable)}
+		return nil, advice.KindUnreachable.Wrap(errors.New(c.Unreachable))
 	}
 	if !c.Local {
 		r.Dialer.HashAhead(r.Self)
@@ -115,11 +115,8 @@ func (r *run) openLocal(ctx context.Context, c inventory.Connection, host string
 	if err == nil || ctx.Err() != nil {
 		return stream, err
 	}
-	failure := failureOf(err)
-	r.emitEvent(runner.Event{
-		Event: runner.EventWarning, Host: host,
-		Why: strings.TrimSuffix("tasks with become will fail: "+failure.Error+": "+failure.Hint, ": "),
-	})
+	r.emitEvent(runner.Event{Event: runner.EventWarning, Host: host}.
+		Saying(advice.Format("tasks with become will fail: %s", failureOf(err).Text())))
 	return here.Open(ctx, c, host)
 }
 

@@ -174,7 +174,7 @@ func (p *Plan) selectClusterHint(suits []string) string {
 	if len(suits) == 0 {
 		return ""
 	}
-	return ": the run has several clusters, so select one: " + p.limitFlag(p.clustersOf(suits)...)
+	return ": the run has several clusters, so select one: -l " + p.formatLimit(p.clustersOf(suits)...)
 }
 
 // validateActions reports unmet requirements of the playbook's actions.
@@ -235,7 +235,7 @@ func (r *run) noteUnreachable(host string, failure *runner.Failure) {
 	}
 	r.emitEvent(runner.Event{
 		Event: runner.EventNote, Host: host,
-		Why: "is unreachable (" + failure.Error + "): this run does not " + verb + " its services",
+		Why: "is unreachable (" + failure.Error() + "): this run does not " + verb + " its services",
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -22,7 +23,8 @@ func (*lookout) Apply(context.Context, *runner.Target) error { return nil }
 func (*lookout) Actions() []runner.Action {
 	return []runner.Action{{Name: "status", Show: func(_ context.Context, o *runner.Observer) (status runner.Status, err error) {
 		status.Add("knows", fmt.Sprintf("peers %d, by %v, others %d", len(o.Peers()), o.Watch.By, len(o.Watch.Clusters)))
-		status.OtherFindings = map[string][]runner.Finding{"stock": {{Text: "fault", Layer: runner.LayerMonitoring}}}
+		status.OtherFindings = map[string][]runner.Finding{"stock": {{Layer: runner.LayerMonitoring,
+			Problem: advice.Problem{What: advice.Say("fault")}}}}
 		return status, nil
 	}}}
 }

@@ -9,8 +9,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/status/layout"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -49,7 +50,7 @@ type answer struct {
 	word  string
 	color color
 	text  string
-	hint  string
+	hint  string // laid out
 }
 
 // answerGroup is the hosts that returned the same result.
@@ -62,10 +63,10 @@ type answerGroup struct {
 func (a *answers) answerOf(e runner.Event) answer {
 	f := e.Failure
 	switch {
-	case f != nil && f.Kind == runner.KindUnreachable:
-		return answer{rank: 2, word: "unreachable", color: bright, hint: f.Hint}
+	case f != nil && f.Kind == advice.KindUnreachable:
+		return answer{rank: 2, word: "unreachable", color: bright, hint: a.formatHint(f)}
 	case f != nil:
-		return failedAnswer(f, cmp.Or(e.Output, f.Output))
+		return a.failedAnswer(f, cmp.Or(e.Output, f.Output))
 	}
 	result := answer{word: string(e.State), text: withNewline(cmp.Or(e.Output, e.Why)) + a.view.formatDiff(e.Diff)}
 	switch e.State {
@@ -84,13 +85,17 @@ func (a *answers) answerOf(e runner.Event) answer {
 	return result
 }
 
-func failedAnswer(f *runner.Failure, output string) answer {
-	result := answer{rank: 1, text: withNewline(f.Error), hint: f.Hint}
+func (a *answers) formatHint(f *runner.Failure) string {
+	return a.view.formatAdvice(layout.ListSteps(f.Steps...), "")
+}
+
+func (a *answers) failedAnswer(f *runner.Failure, output string) answer {
+	result := answer{rank: 1, text: withNewline(f.Describe().String()), hint: a.formatHint(f)}
 	result.word, result.color = kindWord(f.Kind)
 	if f.Code != 0 {
 		result.word += fmt.Sprintf(" | exit code %d", f.Code)
 	}
-	if !strings.Contains(f.Error, strings.TrimSpace(output)) {
+	if !strings.Contains(f.Error(), strings.TrimSpace(output)) {
 		result.text += withNewline(output)
 	}
 	return result
@@ -116,8 +121,8 @@ func (a *answers) groupAnswers() []*answerGroup {
 			known[result], list = c, append(list, c)
 		}
 		c.hosts = append(c.hosts, host)
-		if e.Failure != nil && e.Failure.Kind == runner.KindUnreachable {
-			c.errors = append(c.errors, withNewline(e.Failure.Error))
+		if e.Failure != nil && e.Failure.Kind == advice.KindUnreachable {
+			c.errors = append(c.errors, withNewline(e.Failure.Error()))
 		}
 	}
 	slices.SortStableFunc(list, func(x, y *answerGroup) int { return cmp.Compare(x.rank, y.rank) })
@@ -140,7 +145,7 @@ func (a *answers) Close() error {
 	for _, c := range a.groupAnswers() {
 		block := a.view.colorize(c.color, allNames(c.hosts)+" | "+c.word) + "\n"
 		block += c.text + strings.Join(slices.Compact(c.errors), "")
-		blocks = append(blocks, block+a.view.formatAdvice(advice.Parse(c.hint).ListSteps(), ""))
+		blocks = append(blocks, block+c.hint)
 	}
 	clear(a.last)
 	if _, err := io.WriteString(a.w, strings.Join(blocks, "\n")); err != nil {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -17,11 +18,13 @@ func answerEvent(host string, state runner.State, output string) runner.Event {
 func TestEqualAnswersAreShownOnceAndFailuresLast(t *testing.T) {
 	failed := func(host string) runner.Event {
 		e := answerEvent(host, runner.Failed, "")
-		e.Failure = &runner.Failure{Kind: runner.KindFailed, Error: "the command failed", Code: 2, Output: "no such file"}
+		e.Failure = &runner.Failure{Code: 2, Output: "no such file", Problem: advice.Problem{Kind: advice.KindFailed,
+			What: advice.Say("the command failed")}}
 		return e
 	}
 	lost := func(host string) runner.Event {
-		f := &runner.Failure{Kind: runner.KindUnreachable, Error: host + ":22: no answer", Hint: "is it up?"}
+		f := &runner.Failure{Problem: advice.Problem{Kind: advice.KindUnreachable, What: advice.Say(host + ":22: no answer"),
+			Steps: []advice.Text{advice.Say("is it up?")}, IsHint: true}}
 		return runner.Event{Event: runner.EventHost, Host: host, State: runner.Failed, Failure: f}
 	}
 	events := []runner.Event{

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/status/record"
@@ -18,24 +19,27 @@ func Clean(e runner.Event) runner.Event {
 	e.Host, e.Play, e.Role, e.Action, e.Step = cleanLine(e.Host), cleanLine(e.Play), cleanLine(e.Role),
 		cleanLine(e.Action), cleanLine(e.Step)
 	e.State, e.Change = runner.State(cleanLine(string(e.State))), cleanChange(e.Change)
-	if head, found := strings.CutSuffix(e.Why, e.Finding.Advice.String()); found { // cleaning may change the quoting
-		e.Why = head + e.Finding.Advice.MapStrings(cleanText).String()
+	if e.Finding.Problem = cleanProblem(e.Finding.Problem); len(e.Finding.What) > 0 {
+		e.Why = e.Finding.String() // cleaning may change the quoting
 	}
 	e.Why, e.Diff, e.Output = cleanText(e.Why), cleanText(e.Diff), cleanText(e.Output)
-	e.Record, e.Finding.What = record.MapStrings(e.Record, cleanText), cleanText(e.Finding.What)
+	e.Record = record.MapStrings(e.Record, cleanText)
 	e.Finding.Hosts, e.Finding.Link.To = cleanAll(e.Finding.Hosts), cleanLine(e.Finding.Link.To)
 	e.Finding.Code, e.Finding.Object = fault.Code(cleanLine(string(e.Finding.Code))), cleanLine(e.Finding.Object)
-	e.Finding.Query, e.Finding.Advice = cleanText(e.Finding.Query), e.Finding.Advice.MapStrings(cleanText)
-	e.Finding.Detail, e.Finding.Harm = cleanText(e.Finding.Detail), cleanLine(e.Finding.Harm)
+	e.Finding.Query, e.Finding.Harm = cleanText(e.Finding.Query), cleanLine(e.Finding.Harm)
 	e.Label.Verb, e.Title = modules.Verb(cleanLine(string(e.Label.Verb))), cleanLine(e.Title)
 	e.Label.Object, e.Label.Reason = cleanLine(e.Label.Object), cleanText(e.Label.Reason)
 	if e.Failure != nil {
 		f := *e.Failure
-		f.Kind, f.Error, f.Output, f.Hint = cleanLine(f.Kind), cleanText(f.Error), cleanText(f.Output), cleanText(f.Hint)
-		f.What, f.Why, f.Next, f.Argv = cleanText(f.What), cleanText(f.Why), cleanAll(f.Next), cleanAll(f.Argv)
+		f.Problem, f.Output, f.Argv = cleanProblem(f.Problem), cleanText(f.Output), cleanAll(f.Argv)
 		e.Failure = &f
 	}
 	return e
+}
+
+func cleanProblem(p advice.Problem) advice.Problem {
+	p.Kind = advice.Kind(cleanLine(string(p.Kind)))
+	return p.MapTexts(func(text advice.Text) advice.Text { return text.MapStrings(cleanText) })
 }
 
 func cleanAll(list []string) []string {

@@ -8,6 +8,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -40,7 +41,8 @@ func TestTextIsCleaned(t *testing.T) {
 }
 
 func TestEventIsCleaned(t *testing.T) {
-	f := &runner.Failure{Kind: "\x1b[2Jk", Error: "\x1b[1mx", Output: "a\x07", Argv: []string{"a\x1b[1m"}, Hint: "\x00"}
+	f := &runner.Failure{Output: "a\x07", Argv: []string{"a\x1b[1m"}, Problem: advice.Problem{Kind: "\x1b[2Jk",
+		What: advice.Say("\x1b[1mx"), Steps: []advice.Text{advice.Say("\x00")}, IsHint: true}}
 	e := Clean(runner.Event{Host: "db1\nRECAP", Step: "a\nb\n", State: "\u009b2Jx\u202e", Why: "\x1b[1mw", Diff: "+\x1b[1md\n", Failure: f})
 	if e.Host != "db1 RECAP" || e.Step != "a b" || e.Why != "w" || e.Diff != "+d\n" {
 		t.Errorf("got %+v", e)
@@ -48,7 +50,8 @@ func TestEventIsCleaned(t *testing.T) {
 	if e.State != "2Jx" || e.Failure.Kind != "k" {
 		t.Errorf("state %q, kind %q", e.State, e.Failure.Kind)
 	}
-	if e.Failure.Error != "x" || e.Failure.Output != "a" || e.Failure.Argv[0] != "a" || e.Failure.Hint != "" {
+	if e.Failure.Error() != "x" || e.Failure.Output != "a" || e.Failure.Argv[0] != "a" || e.Failure.Advice().
+		String() != "" {
 		t.Errorf("got %+v", e.Failure)
 	}
 	if f.Argv[0] == "a" {

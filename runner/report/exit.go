@@ -3,7 +3,7 @@ package report
 import (
 	"cmp"
 
-	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/advice"
 )
 
 // The exit codes of a run, as documented in docs/playbooks.md and `pgrun --help`.
@@ -22,10 +22,10 @@ const (
 // ExitCode returns the exit code for the most severe kind of failure in kinds. In descending severity, the codes are
 // 130, 1, 2, 6, 5, 3. An unknown kind is treated as a host failure. If nothing failed, the code is ExitWouldChange or
 // ExitOK.
-func ExitCode(kinds map[string]bool, wouldChange bool) int {
-	codes := map[string]int{
-		runner.KindInterrupted: ExitInterrupted, runner.KindInternal: ExitInternal, runner.KindRefused: ExitRefused,
-		runner.KindLocked: ExitLocked, runner.KindUnreachable: ExitUnreachable,
+func ExitCode(kinds map[advice.Kind]bool, wouldChange bool) int {
+	codes := map[advice.Kind]int{
+		advice.KindInterrupted: ExitInterrupted, advice.KindInternal: ExitInternal, advice.KindRefused: ExitRefused,
+		advice.KindLocked: ExitLocked, advice.KindUnreachable: ExitUnreachable,
 	}
 	met := map[int]bool{ExitWouldChange: wouldChange}
 	for kind := range kinds {

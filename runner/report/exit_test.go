@@ -3,23 +3,23 @@ package report
 import (
 	"testing"
 
-	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/advice"
 )
 
 func TestExitCodeOfMostSevereFailure(t *testing.T) {
-	kinds := map[string]bool{}
+	kinds := map[advice.Kind]bool{}
 	for _, c := range []struct {
-		kind string
+		kind advice.Kind
 		want int
 	}{
-		{runner.KindUnreachable, 3},
-		{runner.KindLocked, 5},
-		{runner.KindRefused, 6},
-		{runner.KindFailed, 2},
-		{runner.KindInternal, 1},
-		{runner.KindInterrupted, 130},
+		{advice.KindUnreachable, 3},
+		{advice.KindLocked, 5},
+		{advice.KindRefused, 6},
+		{advice.KindFailed, 2},
+		{advice.KindInternal, 1},
+		{advice.KindInterrupted, 130},
 	} {
-		if got := ExitCode(map[string]bool{c.kind: true}, true); got != c.want {
+		if got := ExitCode(map[advice.Kind]bool{c.kind: true}, true); got != c.want {
 			t.Errorf("%s alone: got %d, want %d", c.kind, got, c.want)
 		}
 		kinds[c.kind] = true
@@ -27,7 +27,8 @@ func TestExitCodeOfMostSevereFailure(t *testing.T) {
 			t.Errorf("%v: got %d, want %d", kinds, got, c.want)
 		}
 	}
-	for want, got := range map[int]int{0: ExitCode(nil, false), 7: ExitCode(nil, true), 2: ExitCode(map[string]bool{"?": true}, false)} {
+	for want, got := range map[int]int{0: ExitCode(nil, false), 7: ExitCode(nil, true),
+		2: ExitCode(map[advice.Kind]bool{"?": true}, false)} {
 		if got != want {
 			t.Errorf("got %d, want %d", got, want)
 		}

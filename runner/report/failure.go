@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/quote"
+	"github.com/pgrun/pgrun/internal/status/layout"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -24,7 +26,7 @@ import (
 func (v *view) formatFailure(e runner.Event) string {
 	f := e.Failure
 	if f == nil {
-		f = &runner.Failure{Error: e.Why}
+		f = &runner.Failure{Problem: e.Problem()}
 		e.Failure = f
 	}
 	word, c := kindWord(f.Kind)
@@ -36,7 +38,7 @@ func (v *view) formatFailure(e runner.Event) string {
 		return v.queueLine(e, lineContent{state: word, color: c, text: strings.TrimLeft(what+brief, ", "), below: output})
 	}
 	text := v.flushLines() + v.takeHeading()
-	wrong, detail, steps := splitFailure(f)
+	wrong, detail, steps := f.What.String(), f.Why.String(), layout.ListSteps(f.Steps...)
 	if what == "" {
 		text += v.formatRow(word, c, e.Host, wrong, formatElapsed(e.MS))
 	} else {
@@ -52,7 +54,7 @@ func (v *view) formatCommand(f *runner.Failure) string {
 	if len(f.Argv) > 0 || f.Code != 0 {
 		text += belowStep + fmt.Sprintf("exit code:  %d\n", f.Code)
 	}
-	if out := modules.LastLines(f.Output, 20); !strings.Contains(f.Error, strings.TrimSpace(out)) {
+	if out := modules.LastLines(f.Output, 20); !strings.Contains(f.Error(), strings.TrimSpace(out)) {
 		text += belowStep + "output:\n" + v.indentText(out, belowStep+"| ")
 	}
 	return text
@@ -80,13 +82,13 @@ func shellQuote(argv []string) string {
 }
 
 // kindWord returns the word with which a failure begins, and its color.
-func kindWord(kind string) (string, color) {
+func kindWord(kind advice.Kind) (string, color) {
 	switch kind {
-	case runner.KindUnreachable, runner.KindRefused:
-		return kind, bright
-	case runner.KindLocked:
-		return kind, red
-	case runner.KindInterrupted:
+	case advice.KindUnreachable, advice.KindRefused:
+		return string(kind), bright
+	case advice.KindLocked:
+		return string(kind), red
+	case advice.KindInterrupted:
 		return "stopped", red
 	}
 	return "failed", red
@@ -113,7 +115,7 @@ type failureTracker struct {
 
 // shortForm returns the short text for a failure, or "" if the failure must be shown in full.
 func (f *failureTracker) shortForm(e runner.Event) string {
-	reason, step := reasonOf(e.Failure), e.Failure.Kind+"\n"+stepTitle(e)
+	reason, step := reasonOf(e.Failure), string(e.Failure.Kind)+"\n"+stepTitle(e)
 	if host, known := f.first[reason]; known {
 		return ", for the same reason as " + host
 	}
@@ -128,5 +130,5 @@ func (f *failureTracker) shortForm(e runner.Event) string {
 }
 
 func reasonOf(f *runner.Failure) string {
-	return fmt.Sprintf("%q %q %q %d", []string{f.Error, f.Hint, f.Output, f.What, f.Why}, f.Next, f.Argv, f.Code)
+	return fmt.Sprintf("%q %q %q %d", f.String(), f.Output, f.Argv, f.Code)
 }

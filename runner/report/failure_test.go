@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -12,12 +14,12 @@ import (
 func TestTheSameReasonOfSeveralHostsIsShownOnce(t *testing.T) {
 	refused := func(play, host, why string) runner.Event {
 		e := step(host, play, "apply", runner.Failed)
-		e.Play, e.Failure = play, &runner.Failure{Kind: runner.KindRefused, Error: why}
+		e.Play, e.Failure = play, &runner.Failure{Problem: advice.Problem{Kind: advice.KindRefused, What: advice.Say(why)}}
 		return e
 	}
 	failed := func(host string) runner.Event {
 		e := refused("patroni", host, "no answer")
-		e.Failure.Kind = runner.KindFailed
+		e.Failure.Kind = advice.KindFailed
 		return e
 	}
 	want := `
@@ -54,9 +56,9 @@ func TestManyFailures(t *testing.T) {
 	hosts := map[string]runner.Counts{}
 	var events []runner.Event
 	for _, host := range numberedHosts("db%d", 1, 312) {
-		events = append(events, runner.Event{Event: runner.EventHost, Host: host, Failure: &runner.Failure{
-			Kind: runner.KindUnreachable, Error: "dial " + host + ": i/o timeout", Hint: "is it up?",
-		}})
+		events = append(events, runner.Event{Event: runner.EventHost, Host: host,
+			Failure: &runner.Failure{Problem: advice.Problem{Kind: advice.KindUnreachable, What: advice.Say("dial " + host +
+				": i/o timeout"), Steps: []advice.Text{advice.Say("is it up?")}, IsHint: true}}})
 		hosts[host] = runner.Counts{Unreachable: true}
 	}
 	no := false
@@ -80,10 +82,8 @@ failed on 312 hosts in 5 min 13 s
 func TestARefusalIsShownInParts(t *testing.T) {
 	refused := func(host string, next ...string) runner.Event {
 		e := step(host, "etcd", "check", runner.Failed)
-		e.Failure = &runner.Failure{
-			Kind: runner.KindRefused, Error: "all in one line", Hint: next[0],
-			What: "db4 is \x1b[2Ja member", Why: "it counts\rfor the quorum", Next: next,
-		}
+		e.Failure = &runner.Failure{Problem: *runner.Refusing("db4 is \x1b[2Ja member").Because("it counts\rfor the quorum").
+			Advise(lists.Map(next, advice.Say)...)}
 		return e
 	}
 	two := []string{"bring it back", "or remove\nit\x07"}

@@ -1,28 +1,32 @@
 package report
 
 import (
-	"cmp"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/status/layout"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // belowFault is the indentation of the lines that belong to a fault.
 const belowFault = "    "
 
-// splitFault returns a fault's finding with the headline, the detail and the advice that a reader sees.
-func splitFault(e runner.Event) runner.Finding {
-	e.Finding.Text = e.Why
-	f := e.Finding.Split()
-	f.What, f.Detail = strings.TrimPrefix(f.What, e.Role+": "), advice.FormatSentence(f.Detail)
+// shownFault is a fault as a reader sees it.
+type shownFault struct {
+	headline, detail string
+	steps            []layout.Step
+}
+
+func splitFault(e runner.Event) shownFault {
+	p, code := e.Problem(), e.Finding.Code
+	headline, more, _ := strings.Cut(strings.TrimPrefix(p.What.String(), e.Role+": "), "\n")
 	// A bare error, such as "connection refused", does not say which service it is about.
-	isBare := !hasCode(e) || f.Code == fault.CheckFailed || f.Code == fault.StateUnknown
-	if isBare && !strings.Contains(strings.ToLower(f.What), e.Role) {
-		f.What = e.Role + ": " + f.What
+	isBare := !hasCode(e) || code == fault.CheckFailed || code == fault.StateUnknown
+	if isBare && !strings.Contains(strings.ToLower(headline), e.Role) {
+		headline = e.Role + ": " + headline
 	}
-	return f
+	detail := strings.TrimSpace(more + "\n" + p.Why.String())
+	return shownFault{headline, layout.FormatSentence(detail), layout.ListSteps(p.Steps...)}
 }
 
 // formatFault returns a fault as a paragraph:
@@ -33,32 +37,32 @@ func splitFault(e runner.Event) runner.Finding {
 //	    pgrun site.yml -i inventory.yml
 func (v *view) formatFault(c color, hosts string, e runner.Event) string {
 	f := splitFault(e)
-	headline := f.What
+	headline := f.headline
 	if hosts != "" && !strings.HasPrefix(headline, hosts+" ") && !strings.HasPrefix(headline, hosts+": ") {
 		headline = hosts + ": " + headline
 	}
 	lines := wrapText(headline, v.columnsLeft(len(belowFault)))
 	text := "  " + v.colorize(c, strings.Join(lines, "\n"+belowFault))
 	if hasCode(e) {
-		code, gap := "["+string(f.Code)+"]", "  "
+		code, gap := "["+string(e.Finding.Code)+"]", "  "
 		if displayWidth(lines[len(lines)-1]+gap+code) > v.columnsLeft(len(belowFault)) {
 			gap = "\n" + belowFault
 		}
 		text += gap + v.colorize(dim, code)
 	}
-	return text + "\n" + v.formatDetail(f.Detail, belowFault) +
-		v.withLabel("Query: ", plain, cleanLine(f.Query), belowFault) + v.formatAdvice(f.Advice.ListSteps(), belowFault)
+	return text + "\n" + v.formatDetail(f.detail, belowFault) +
+		v.withLabel("Query: ", plain, cleanLine(e.Finding.Query), belowFault) + v.formatAdvice(f.steps, belowFault)
 }
 
 func (v *view) formatDetail(detail, indent string) string {
 	if detail == "" {
 		return ""
 	}
-	return v.indentText(advice.FormatSentence(detail), indent)
+	return v.indentText(layout.FormatSentence(detail), indent)
 }
 
 // formatAdvice returns each thing to do. A command is never wrapped, so that its line can be pasted.
-func (v *view) formatAdvice(steps []advice.Step, indent string) string {
+func (v *view) formatAdvice(steps []layout.Step, indent string) string {
 	var text strings.Builder
 	for _, step := range steps {
 		text.WriteString(v.indentText(step.Sentence, indent))
@@ -67,21 +71,4 @@ func (v *view) formatAdvice(steps []advice.Step, indent string) string {
 		}
 	}
 	return text.String()
-}
-
-// splitFailure returns the parts of a failure, whether it is a refusal or an error with a hint.
-func splitFailure(f *runner.Failure) (headline, detail string, steps []advice.Step) {
-	headline = cmp.Or(f.What, f.Error)
-	switch {
-	case len(f.Next) > 0:
-		for _, next := range f.Next {
-			steps = append(steps, advice.Parse(next).ListSteps()...)
-		}
-	case f.Hint != "":
-		headline, steps = strings.TrimSuffix(headline, ": "+f.Hint), advice.Parse(f.Hint).ListSteps()
-	case f.Kind == runner.KindRefused:
-		what, cure := advice.Cut(headline)
-		headline, steps = what, cure.ListSteps()
-	}
-	return headline, f.Why, steps
 }

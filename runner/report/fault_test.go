@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -17,7 +17,7 @@ func TestFaultHasOneShapeHoweverItWasMade(t *testing.T) {
 	fromError := func(err error) runner.Finding { return runner.AllFindings(runner.Status{}, class.Wrap(err))[0] }
 	explained := class.Cure("it hangs", cure).Explain("It logged nothing.")
 	quoting := class.Cure("it hangs; it logged nothing", cure)
-	quoting.What = "it hangs"
+	quoting.What = advice.Say("it hangs")
 	for name, f := range map[string]runner.Finding{
 		"explained": explained, "quoting": quoting, "gate": fromError(explained.Refuse()),
 		"refusal": fromError(runner.Refusing("it hangs").Because("it logged nothing").Next("%s", cure)),
@@ -25,7 +25,7 @@ func TestFaultHasOneShapeHoweverItWasMade(t *testing.T) {
 		"wait":    fromError(modules.Hint(fmt.Errorf("it hangs\nIt logged nothing: %s", cure), "%s", cure)),
 	} {
 		v := newView(Options{columns: func() int { return 40 }})
-		got := v.formatFault(red, "db1", runner.Event{Role: "patroni", Why: f.Text, Finding: f})
+		got := v.formatFault(red, "db1", runner.Event{Role: "patroni", Why: f.String(), Finding: f})
 		if got != "  db1: it hangs  [stuck]\n    It logged nothing.\n    Run on db1:\n      "+command+"\n" {
 			t.Errorf("%s:\n%s", name, got)
 		}
@@ -33,20 +33,15 @@ func TestFaultHasOneShapeHoweverItWasMade(t *testing.T) {
 }
 
 func TestFaultOfAnotherProgramKeepsItsRole(t *testing.T) {
-	const text = "it is cold: run `warm`"
-	for _, f := range []runner.Finding{
-		runner.Finding{}.Advise("it is cold", "run `warm`"), {Advice: advice.Parse(text)},
-	} {
-		got := newView(Options{}).formatFault(red, "db1", runner.Event{Role: "cache", Why: text, Finding: f})
-		if got != "  db1: cache: it is cold\n    Run:\n      warm\n" {
-			t.Error(got)
-		}
+	e := runner.Event{Role: "cache"}.With(*advice.Errorf("it is cold").Next("run `warm`"))
+	if got := newView(Options{}).formatFault(red, "db1", e); got != "  db1: cache: it is cold\n    Run:\n      warm\n" {
+		t.Error(got)
 	}
 }
 
 func TestDetailNeverBecomesCommand(t *testing.T) {
 	f := runner.Finding{Code: "stuck"}.With("it hangs").Explain("It logged: run `false` on db1.")
-	if got := splitFault(runner.Event{Why: f.Text, Finding: f}); len(got.Advice) > 0 || got.Detail != f.Detail {
+	if got := splitFault(runner.Event{Why: f.String(), Finding: f}); len(got.steps) > 0 || got.detail != f.Why.String() {
 		t.Errorf("%+v", got)
 	}
 }

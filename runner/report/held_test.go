@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -83,7 +84,7 @@ func TestAFailureIsShownAtOnce(t *testing.T) {
 	l := newLog(Options{})
 	l.changed("directory", "db1", "db2")
 	e := step("db2", "etcd", "file", runner.Failed)
-	e.Failure = &runner.Failure{Error: "disk full"}
+	e.Failure = &runner.Failure{Problem: advice.Problem{What: advice.Say("disk full")}}
 	l.Event(e)
 	want := "  changed    db1 db2  etcd: directory (absent)\n  failed     db2      etcd: file\n             disk full\n"
 	if got := l.out.String(); !strings.HasPrefix(got, want) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -23,7 +24,7 @@ func TestOneHostHidesNoOther(t *testing.T) {
 	events := []runner.Event{{Event: runner.EventPlay, Play: "etcd"}}
 	fails := func(host, why string) {
 		e := step(host, "etcd", "apply", runner.Failed)
-		e.Failure = &runner.Failure{Kind: runner.KindRefused, Error: why}
+		e.Failure = &runner.Failure{Problem: advice.Problem{Kind: advice.KindRefused, What: advice.Say(why)}}
 		events = append(events, e)
 	}
 	for i := range 30 {

@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -58,6 +60,7 @@ func openLog(path string) (*os.File, error) {
 type stampedEvent struct {
 	Time string `json:"time,omitempty"`
 	runner.Event
+	Failure *exportedFailure `json:"failure,omitempty"`
 
 	// Only a fault has these fields.
 	Code     fault.Code       `json:"code,omitempty"`
@@ -75,18 +78,45 @@ type advisedCommand struct {
 	Host    string   `json:"host,omitempty"`
 }
 
-// exportEvent replaces an event's finding, whose format is internal, by the fields that scripts may rely on.
+// exportedFailure is a failure as scripts read it. A refusal has What, Why and Next, which repeat Error in parts.
+type exportedFailure struct {
+	Kind   advice.Kind `json:"kind"`
+	Error  string      `json:"error"`
+	Argv   []string    `json:"argv,omitempty"`
+	Code   int         `json:"code,omitempty"`
+	Output string      `json:"output,omitempty"`
+	Hint   string      `json:"hint,omitempty"`
+	What   string      `json:"what,omitempty"`
+	Why    string      `json:"why,omitempty"`
+	Next   []string    `json:"next,omitempty"`
+}
+
+func exportFailure(f *runner.Failure) *exportedFailure {
+	if f == nil {
+		return nil
+	}
+	exported := &exportedFailure{Kind: f.Kind, Error: f.Error(), Argv: f.Argv, Code: f.Code, Output: f.Output}
+	if f.Kind == advice.KindRefused {
+		exported.What, exported.Why, exported.Next = f.What.String(), f.Why.String(), lists.Map(f.Steps, advice.Text.String)
+	} else {
+		exported.Hint = f.Advice().String()
+	}
+	return exported
+}
+
+// exportEvent replaces an event's finding and failure, whose format is internal, by what scripts may rely on.
 func exportEvent(e runner.Event) stampedEvent {
 	f := e.Finding
-	exported := stampedEvent{Event: e, Code: f.Code, Object: f.Object, Query: f.Query}
+	exported := stampedEvent{Event: e, Failure: exportFailure(e.Failure), Code: f.Code, Object: f.Object, Query: f.Query}
 	exported.Finding = runner.Finding{}
-	if f.Code != "" {
-		parts := splitFault(e)
-		exported.Headline, exported.Detail = parts.What, parts.Detail
+	if f.Code == "" {
+		return exported
 	}
-	for _, part := range f.Advice {
-		if line := part.CommandLine(); line != "" {
-			exported.Commands = append(exported.Commands, advisedCommand{line, part.Args, part.Host})
+	shown := splitFault(e)
+	exported.Headline, exported.Detail = shown.headline, shown.detail
+	for _, part := range f.Text() {
+		if len(part.Args) > 0 || part.Host != "" {
+			exported.Commands = append(exported.Commands, advisedCommand{part.CommandLine(), part.Args, part.Host})
 		}
 	}
 	return exported

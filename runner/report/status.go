@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/status/diagnosis"
 	"github.com/pgrun/pgrun/internal/status/observed"
@@ -342,7 +343,8 @@ func StatusData(hosts []string, clusterOf func(host string) string, use func(Clu
 			Facts:   s.inOrder(slices.DeleteFunc(slices.Clone(s.facts), isOther)), Notes: s.notesOf(cluster),
 		}
 		for i, e := range status.Faults {
-			status.Faults[i].Why, status.Faults[i].Finding = faultText(e), splitFault(e)
+			status.Faults[i].Why = faultText(e)
+			status.Faults[i].Finding.What = advice.Say(splitFault(e).headline)
 		}
 		if len(status.Faults) > 0 {
 			status.State = s.faultyState(cluster)

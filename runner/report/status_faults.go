@@ -85,16 +85,17 @@ func (s *statusView) formatFaults(faults []diagnosis.Fault) string {
 // formatVariant returns what differs in another host's report of a fault.
 func (v *view) formatVariant(e, cause runner.Event) string {
 	own, first := splitFault(e), splitFault(cause)
-	if own.Advice.String() == first.Advice.String() {
-		own.Advice = nil
+	if slices.Equal(own.steps, first.steps) {
+		own.steps = nil
 	}
 	// A rejection differs only in the replica's address.
-	if strings.ReplaceAll(own.Detail, e.Host, cause.Host) == first.Detail || own.Detail == first.Detail ||
-		own.Code == fault.ReplicationRejected && !v.Verbose {
-		own.Detail = ""
+	if strings.ReplaceAll(own.detail, e.Host, cause.Host) == first.detail || own.detail == first.detail ||
+		e.Finding.Code == fault.ReplicationRejected && !v.Verbose {
+		own.detail = ""
 	}
-	return v.indentText("Likewise on "+e.Host+": "+own.What, belowFault) + v.formatDetail(own.Detail, belowFault+"  ") +
-		v.formatAdvice(own.Advice.ListSteps(), belowFault+"  ")
+	return v.indentText("Likewise on "+e.Host+": "+own.headline, belowFault) + v.formatDetail(own.detail,
+		belowFault+"  ") +
+		v.formatAdvice(own.steps, belowFault+"  ")
 }
 
 func (v *view) formatEffects(effects []remark) string {
@@ -104,9 +105,9 @@ func (v *view) formatEffects(effects []remark) string {
 	var text strings.Builder
 	for _, effect := range effects {
 		f := splitFault(effect.event)
-		line := "Effect on " + formatHosts(effect.hosts) + ": " + f.What + formatCodeAndQuery(effect.event)
-		text.WriteString(v.indentText(line, belowFault) + v.formatDetail(f.Detail, belowFault+"  ") +
-			v.formatAdvice(f.Advice.ListSteps(), belowFault+"  "))
+		line := "Effect on " + formatHosts(effect.hosts) + ": " + f.headline + formatCodeAndQuery(effect.event)
+		text.WriteString(v.indentText(line, belowFault) + v.formatDetail(f.detail, belowFault+"  ") +
+			v.formatAdvice(f.steps, belowFault+"  "))
 	}
 	return text.String()
 }

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -13,7 +13,7 @@ func TestFaultsShowTheirCodeAndCommands(t *testing.T) {
 	f := runner.Finding{Code: "stuck", Object: "a" + escape, Query: "SELECT\n1" + escape}.
 		Cure("it hangs", advice.RunOn("db1", "true"+escape).Say(", then ").Run("site.yml"+escape))
 	e := runner.Event{
-		Event: runner.EventStatus, State: runner.Failed, Step: runner.StepDiagnosis, Host: "db1", Why: f.Text, Finding: f,
+		Event: runner.EventStatus, State: runner.Failed, Step: runner.StepDiagnosis, Host: "db1", Why: f.String(), Finding: f,
 	}
 	const data = `"code":"stuck","object":"a","commands":[{"command":"true","host":"db1"},` +
 		`{"command":"pgrun site.yml","args":["site.yml"]}],"query":"SELECT\n1","headline":"it hangs"}`

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/status/observed"
 	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/runner"
@@ -28,7 +29,8 @@ func TestStatus(t *testing.T) {
 	var out bytes.Buffer
 	r := Status(&out, Options{Last: []string{"pki"}}, nil, []string{"db1", "db2", "db3", "x1"}, cluster)
 	for _, e := range []runner.Event{
-		{Event: runner.EventHost, Host: "db3", Failure: &runner.Failure{Kind: runner.KindUnreachable, Error: "no route to host"}},
+		{Event: runner.EventHost, Host: "db3", Failure: &runner.Failure{Problem: advice.Problem{Kind: advice.KindUnreachable,
+			What: advice.Say("no route to host")}}},
 		step("db1", "patroni", "status", runner.Unchanged),
 		fact("db1", "pki", "etcd", "until 2027-12-22"), fact("x1", "etcd", "role", "leader"),
 		fact("db2", "patroni", "role", "replica"), fact("db2", "patroni", "lag", "0.0 MB"), fact("db2", "patroni", "version", "17.5"),
@@ -95,7 +97,9 @@ func TestStatusInLines(t *testing.T) {
 		{Event: runner.EventPlay, Play: "status"},
 		{Event: runner.EventStatus, Host: "db1", Play: "status", Role: "etcd", Step: "role", Why: "leader"},
 		step("db1", "etcd", "status", runner.Unchanged),
-		{Event: runner.EventHost, Host: "db2", Failure: &runner.Failure{Error: "no route to host", Hint: "start it"}},
+		{Event: runner.EventHost, Host: "db2",
+			Failure: &runner.Failure{Problem: advice.Problem{What: advice.Say("no route to host"),
+				Steps: []advice.Text{advice.Say("start it")}, IsHint: true}}},
 	}
 	const why = "no route to host: start it; try again with `pgrun status -l db2`"
 	const both = `{"event":"cluster","cluster":"orders","ok":false}
@@ -157,14 +161,16 @@ func TestNotesAreShownOnceAndAreNotFaults(t *testing.T) {
 // reportDeadReplica passes the status of a cluster whose replica db2 is down.
 func reportDeadReplica(t *testing.T, r Reporter) {
 	t.Helper()
-	silent := runner.Finding{Layer: runner.LayerReplication, Broken: true, Hosts: []string{"db2"}, What: "db2 is silent"}
+	silent := runner.Finding{Layer: runner.LayerReplication, Broken: true, Hosts: []string{"db2"},
+		Problem: advice.Problem{What: advice.Say("db2 is silent")}}
 	link := runner.Finding{Layer: runner.LayerNetwork, Kind: runner.FaultNoConnection, Link: runner.Link{To: "db2"}}
 	for _, e := range []runner.Event{
 		record.Event("db1", observed.Layout{Members: []string{"db1", "db2"}}),
 		record.Event("db1", observed.Cluster{
 			Leader: "db1", ReadsEtcd: true, Members: []observed.Member{{Name: "db1", Up: true, Primary: true}},
 		}),
-		{Event: runner.EventHost, Host: "db2", Failure: &runner.Failure{Error: "timeout"}},
+		{Event: runner.EventHost, Host: "db2",
+			Failure: &runner.Failure{Problem: advice.Problem{What: advice.Say("timeout")}}},
 		{Event: runner.EventStatus, State: runner.Failed, Host: "db1", Why: "no ports", Finding: link},
 		{Event: runner.EventStatus, State: runner.Failed, Host: "db1", Role: "patroni", Why: "advice", Finding: silent},
 	} {

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -11,7 +12,8 @@ func TestStatusIsUnknownIfNothingElseIsWrong(t *testing.T) {
 	unread := runner.Event{
 		Event: runner.EventStatus, Host: "db1", State: runner.Failed, Finding: runner.Finding{Kind: runner.FaultUnknown},
 	}
-	noSudo := runner.Event{Event: runner.EventHost, Host: "db1", Failure: &runner.Failure{Kind: runner.KindFailed}}
+	noSudo := runner.Event{Event: runner.EventHost, Host: "db1",
+		Failure: &runner.Failure{Problem: advice.Problem{Kind: advice.KindFailed}}}
 	fault := runner.Event{Event: runner.EventStatus, Host: "db1", State: runner.Failed, Why: "a timer is stopped"}
 	hosts, clusterOf := []string{"db1"}, func(string) string { return "shop" }
 	for _, c := range []struct {

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -14,7 +15,8 @@ func TestAClusterIsStoppedIfAllHostsThatRespondAre(t *testing.T) {
 		want  string
 	}{
 		{stopped, "stopped"},
-		{runner.Event{Event: runner.EventHost, Failure: &runner.Failure{Kind: runner.KindUnreachable}}, "stopped"},
+		{runner.Event{Event: runner.EventHost,
+			Failure: &runner.Failure{Problem: advice.Problem{Kind: advice.KindUnreachable}}}, "stopped"},
 		{runner.Event{Event: runner.EventStatus, Step: "role", Why: "leader"}, "unhealthy"},
 		{runner.Event{Event: runner.EventStatus, State: runner.Failed}, "unhealthy"},
 	} {

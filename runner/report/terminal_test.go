@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -70,7 +71,7 @@ func TestTerminalShowsProgress(t *testing.T) {
 	start("db2", "40 % downloaded")
 	term.Event(runner.Event{Event: runner.EventDone, Host: "db3"})
 	failed := step("db4", "etcd", "x", runner.Failed)
-	failed.Failure = &runner.Failure{Error: "disk full"}
+	failed.Failure = &runner.Failure{Problem: advice.Problem{What: advice.Say("disk full")}}
 	term.Event(failed)
 	c.advance(4 * time.Second)
 	want := []string{
@@ -91,7 +92,8 @@ func TestTerminalWrapsProse(t *testing.T) {
 	var out bytes.Buffer
 	term := newTerminal(&out, func() (int, int) { return 50, 24 }, Options{})
 	e := step("db1", "etcd", "a step with a name that is long enough", runner.Failed)
-	e.Failure = &runner.Failure{Error: "words that do not fit on one line of this terminal", Hint: "unbreakable" + strings.Repeat("x", 40)}
+	e.Failure = &runner.Failure{Problem: advice.Problem{What: advice.Say("words that do not fit on one line of this " +
+		"terminal"), Steps: []advice.Text{advice.Say("unbreakable" + strings.Repeat("x", 40))}, IsHint: true}}
 	e.MS = 12_000
 	term.Event(e)
 	if err := term.Close(); err != nil {

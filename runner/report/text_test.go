@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -38,7 +39,8 @@ func allEventKinds() []runner.Event {
 	for _, host := range hosts {
 		changed, failed := step(host, "os", text, runner.Changed), step(host, "os", text, runner.Failed)
 		changed.Why, changed.MS, failed.MS = text, 1500, 91_000
-		failed.Failure = &runner.Failure{Error: text, Output: text, Hint: text, Argv: []string{"systemctl", text}}
+		failed.Failure = &runner.Failure{Output: text, Argv: []string{"systemctl", text},
+			Problem: advice.Problem{What: advice.Say(text), Steps: []advice.Text{advice.Say(text)}, IsHint: true}}
 		list = append(list, runner.Event{Event: runner.EventStart, Host: host, Role: "os", Step: text}, changed, failed,
 			runner.Event{Event: runner.EventReport, Host: host, Why: text})
 		recap.Hosts[host] = runner.Counts{Failed: 1}

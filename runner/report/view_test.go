@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -29,16 +30,18 @@ func aRun() []runner.Event {
 	changed.Diff, changed.MS = "@@ -1 +1 @@\n-a\n+b\n", 1500
 	failed := step("db2", "etcd", "start etcd.service", runner.Failed)
 	failed.MS = 91_000
-	failed.Failure = &runner.Failure{
-		Kind: runner.KindFailed, Error: "the unit did not come up within 90 s\nit says: activating", Code: 1,
-		Argv: []string{"systemctl", "start", "etcd server.service"}, Output: strings.Repeat("old\n", 30) + "RECAP\nlast\n",
-		Hint: "look at journalctl -u etcd.service\nand run again",
-	}
+	failed.Failure = &runner.Failure{Code: 1, Argv: []string{"systemctl", "start", "etcd server.service"},
+		Output: strings.Repeat("old\n", 30) + "RECAP\nlast\n", Problem: advice.Problem{Kind: advice.KindFailed,
+			What:  advice.Say("the unit did not come up within 90 s\nit says: activating"),
+			Steps: []advice.Text{advice.Say("look at journalctl -u etcd.service\nand run again")}, IsHint: true}}
 	skipped := step("db1", "etcd", "settings", runner.Skipped)
 	skipped.Why = "db3 does it"
 	return []runner.Event{
 		{Event: runner.EventNote, Why: "using the built-in site.yml"},
-		{Event: runner.EventHost, Host: "db-eins", Failure: &runner.Failure{Kind: runner.KindUnreachable, Error: "dial tcp 10.0.0.1:22: i/o timeout", Hint: "is it up?"}},
+		{Event: runner.EventHost, Host: "db-eins",
+			Failure: &runner.Failure{Problem: advice.Problem{Kind: advice.KindUnreachable,
+				What: advice.Say("dial tcp 10.0.0.1:22: i/o timeout"), Steps: []advice.Text{advice.Say("is it up?")},
+				IsHint: true}}},
 		{Event: runner.EventPlay, Play: "etcd"},
 		step("db1", "os", "hosts", runner.Unchanged),
 		step("db2", "os", "hosts", runner.Unchanged),
@@ -101,9 +104,9 @@ failed on 2 hosts in 9.0 s
 // Most errors of commands have the output in them.
 func TestOutputOnce(t *testing.T) {
 	failed := step("db1", "etcd", "start etcd.service", runner.Failed)
-	failed.Failure = &runner.Failure{
-		Error: "start: systemctl start etcd.service exited with 1: first\nlast", Output: "first\nlast\n", Code: 1, Argv: []string{"systemctl", "start", "etcd.service"},
-	}
+	failed.Failure = &runner.Failure{Output: "first\nlast\n", Code: 1, Argv: []string{"systemctl", "start",
+		"etcd.service"}, Problem: advice.Problem{What: advice.Say("start: systemctl start etcd.service exited with 1: " +
+		"first\nlast")}}
 	if got := renderEvents(t, Options{}, []runner.Event{failed}); strings.Count(got, "first") != 1 ||
 		strings.Contains(got, "output:") || !strings.Contains(got, "exit code:  1") {
 		t.Errorf("got:\n%s", got)
@@ -137,7 +140,9 @@ func TestPlainInCheckMode(t *testing.T) {
 
 func TestHostsCannotForgeLines(t *testing.T) {
 	e := step("db1", "etcd", "x\n\nRECAP\n", runner.Failed)
-	e.Failure = &runner.Failure{Kind: runner.KindFailed, Error: "e\nRECAP", Output: "o\n\x1b[9ARECAP\rRECAP", Hint: "h\nRECAP", Argv: []string{"a\nRECAP"}}
+	e.Failure = &runner.Failure{Output: "o\n\x1b[9ARECAP\rRECAP", Argv: []string{"a\nRECAP"},
+		Problem: advice.Problem{Kind: advice.KindFailed, What: advice.Say("e\nRECAP"),
+			Steps: []advice.Text{advice.Say("h\nRECAP")}, IsHint: true}}
 	e.Diff = "+\nRECAP"
 	for line := range strings.Lines(renderEvents(t, Options{Diff: true}, []runner.Event{e})) {
 		if !strings.HasPrefix(line, "  ") {
@@ -262,12 +267,13 @@ func TestEveryLineHasTheHeadingOfItsPlay(t *testing.T) {
 	debug := step("db1", "", "debug", runner.Unchanged)
 	debug.Output = "hello"
 	for word, e := range map[string]runner.Event{
-		"changed":     step("db1", "etcd", "file", runner.Changed),
-		"failed":      step("db1", "etcd", "file", runner.Failed),
-		"unchanged":   debug,
-		"note":        {Event: runner.EventNote, Play: "b", Why: "stopped at db1"},
-		"warning":     {Event: runner.EventWarning, Play: "b", Why: "no host matches"},
-		"unreachable": {Event: runner.EventHost, Host: "db1", Failure: &runner.Failure{Kind: runner.KindUnreachable}},
+		"changed":   step("db1", "etcd", "file", runner.Changed),
+		"failed":    step("db1", "etcd", "file", runner.Failed),
+		"unchanged": debug,
+		"note":      {Event: runner.EventNote, Play: "b", Why: "stopped at db1"},
+		"warning":   {Event: runner.EventWarning, Play: "b", Why: "no host matches"},
+		"unreachable": {Event: runner.EventHost, Host: "db1",
+			Failure: &runner.Failure{Problem: advice.Problem{Kind: advice.KindUnreachable}}},
 	} {
 		got := renderEvents(t, Options{}, slices.Concat(quietPlay("a"), quietPlay("b", e), quietPlay("c")))
 		if !strings.HasPrefix(got, "\nPLAY b\n  "+word) || strings.Count(got, "PLAY") != 1 {

@@ -11,7 +11,7 @@ func Causes(s runner.Status) []string { return listTexts(s, true) }
 func listTexts(s runner.Status, isCause bool) (texts []string) {
 	for _, f := range s.Findings {
 		if (f.Kind == runner.FaultCause) == isCause {
-			texts = append(texts, f.Text)
+			texts = append(texts, f.String())
 		}
 	}
 	return texts

@@ -58,7 +58,7 @@ func (s *Steps) recordEvent(e runner.Event) {
 	case runner.EventStep:
 		step := Step{Name: e.Step, State: e.State, Why: e.Why, Diff: e.Diff}
 		if e.Failure != nil {
-			step.Why = e.Failure.Error
+			step.Why = e.Failure.Error()
 		}
 		s.list = append(s.list, step)
 	case runner.EventWarning:

@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/run/openssh"
-	"github.com/pgrun/pgrun/runner"
 )
 
 // keyOffer holds the keys to try for one login, in order, and the keys that had to be skipped.
@@ -68,8 +68,7 @@ func (d *Dialer) offerFile(o *keyOffer, path string, held []ssh.Signer, named bo
 	case errors.Is(id.err, fs.ErrNotExist) && !named:
 		return nil
 	case id.err != nil && named:
-		return &runner.FailureError{Kind: runner.KindUnreachable, Err: id.err,
-			Hint: "set ansible_ssh_private_key_file or --private-key to a readable private key"}
+		return unreachableError("set ansible_ssh_private_key_file or --private-key to a readable private key", "%w", id.err)
 	case id.err != nil:
 		o.skipped = append(o.skipped, id.err.Error())
 	case !id.encrypted:
@@ -125,7 +124,7 @@ func (o *keyOffer) passwordChallenge(t *openssh.Target) ssh.KeyboardInteractiveC
 }
 
 // refusedError returns the error for a failed login.
-func (o *keyOffer) refusedError(t *openssh.Target, cause error) *runner.FailureError {
+func (o *keyOffer) refusedError(t *openssh.Target, cause error) *advice.Problem {
 	tried := append([]string(nil), o.names...)
 	if t.Password.IsSet() {
 		tried = append(tried, "the password")

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/advice"
 )
 
 // alteredBinary returns the system's own true, which is linked dynamically, with a name in it replaced.
@@ -22,10 +22,10 @@ func alteredBinary(t *testing.T, name, with string) binaryOf {
 	return workerBinary(t, strings.ReplaceAll(string(program), name, with))
 }
 
-func startFailure(t *testing.T, c *Client, binary Binary) *runner.FailureError {
+func startFailure(t *testing.T, c *Client, binary Binary) *advice.Problem {
 	t.Helper()
 	_, err := c.StartWorker(t.Context(), binary, []string{"worker"})
-	var failure *runner.FailureError
+	var failure *advice.Problem
 	if !errors.As(err, &failure) {
 		t.Fatalf("got %v", err)
 	}
@@ -46,8 +46,8 @@ func TestADynamicWorkerThatCannotStartSaysHowToBuildIt(t *testing.T) {
 				if text := failure.Error(); !strings.Contains(text, "linked dynamically") || !strings.Contains(text, c.said) {
 					t.Errorf("%s: %s", start, text)
 				}
-				if !strings.Contains(failure.Hint, "CGO_ENABLED=0 go install") {
-					t.Errorf("%s: the hint is %q", start, failure.Hint)
+				if !strings.Contains(failure.Advice().String(), "CGO_ENABLED=0 go install") {
+					t.Errorf("%s: the hint is %q", start, failure.Advice().String())
 				}
 			}
 		})
@@ -60,7 +60,8 @@ func TestOtherFailuresAreNotBlamedOnLinking(t *testing.T) {
 		"not dynamic":            workerBinary(t, "#!/no/such/shell\n"),
 	} {
 		s := newServer(t)
-		if failure := startFailure(t, s.open(s.dialer()), binary); strings.Contains(failure.Hint, "CGO_ENABLED") {
+		if failure := startFailure(t, s.open(s.dialer()), binary); strings.Contains(failure.Advice().String(),
+			"CGO_ENABLED") {
 			t.Errorf("%s: %v", name, failure)
 		}
 	}

@@ -12,10 +12,10 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/run/openssh"
-	"github.com/pgrun/pgrun/runner"
 )
 
 // Client is a connection to a host after the login.
@@ -57,7 +57,7 @@ func (c *Client) startCommand(ctx context.Context, argv ...string) (*Stream, err
 func (c *Client) startPrompted(ctx context.Context, sudo *prompter, argv ...string) (*Stream, error) {
 	line, err := commandLine(argv...)
 	if err != nil {
-		return nil, &runner.FailureError{Kind: runner.KindFailed, Err: err}
+		return nil, advice.KindFailed.Wrap(err)
 	}
 	stop := context.AfterFunc(ctx, func() { c.conn.Close() })
 	session, err := whileConnected(c.conn.Wait, c.conn.NewSession)

@@ -14,9 +14,9 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/run/openssh"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/runner"
 )
 
 // connectWithRetry opens a connection. It retries if a busy sshd closes the connection before presenting its host key
@@ -122,7 +122,7 @@ func (d *Dialer) dialDirectly(ctx context.Context, t *openssh.Target, limit time
 }
 
 // dialError returns the error for a port that could not be reached.
-func dialError(t *openssh.Target, err error, limit time.Duration) *runner.FailureError {
+func dialError(t *openssh.Target, err error, limit time.Duration) *advice.Problem {
 	var dns *net.DNSError
 	var refused *ssh.OpenChannelError
 	switch {

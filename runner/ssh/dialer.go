@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/run/openssh"
 	"github.com/pgrun/pgrun/inventory"
-	"github.com/pgrun/pgrun/runner"
 )
 
 // Dialer opens connections. They share keys, the agent, known_hosts, jump hosts
@@ -98,7 +98,7 @@ func (d *Dialer) Open(ctx context.Context, c inventory.Connection, name string) 
 	}
 	t, err := d.resolver.Resolve(c, name)
 	if err != nil {
-		return nil, &runner.FailureError{Kind: runner.KindFailed, Err: err}
+		return nil, advice.KindFailed.Wrap(err)
 	}
 	release, err := d.forks.acquire(ctx, "")
 	if err != nil {

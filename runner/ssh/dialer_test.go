@@ -16,10 +16,10 @@ import (
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/crypto/ssh/agent"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/run/openssh"
 	"github.com/pgrun/pgrun/inventory"
-	"github.com/pgrun/pgrun/runner"
 )
 
 func openError(t *testing.T, d *Dialer, c inventory.Connection) error {
@@ -37,7 +37,8 @@ func TestUnknownHostKey(t *testing.T) {
 	file := s.known()
 	d := s.dialer(func(o *Options, _ *openssh.Machine, _ *limits) { o.KnownHostsFiles = []string{file} })
 	err := openError(t, d, s.connection())
-	wantError(t, err, runner.KindUnreachable, ssh.FingerprintSHA256(s.hostKey.PublicKey()), "--accept-new-host-keys", "ssh-keyscan -p", file)
+	wantError(t, err, advice.KindUnreachable, ssh.FingerprintSHA256(s.hostKey.PublicKey()), "--accept-new-host-keys",
+		"ssh-keyscan -p", file)
 	if text, _ := os.ReadFile(file); len(text) != 0 {
 		t.Errorf("known_hosts was written: %s", text)
 	}
@@ -52,7 +53,8 @@ func TestChangedHostKeyIsRefusedAlsoWithAcceptNew(t *testing.T) {
 		o.KnownHostsFiles, o.AcceptNewHostKeys = []string{file}, true
 	})
 	err := openError(t, d, s.connection())
-	wantError(t, err, runner.KindUnreachable, ssh.FingerprintSHA256(s.hostKey.PublicKey()), ssh.FingerprintSHA256(other.PublicKey()), file+":1", "ssh-keygen -R")
+	wantError(t, err, advice.KindUnreachable, ssh.FingerprintSHA256(s.hostKey.PublicKey()),
+		ssh.FingerprintSHA256(other.PublicKey()), file+":1", "ssh-keygen -R")
 	if after, _ := os.ReadFile(file); string(after) != string(before) {
 		t.Errorf("known_hosts was changed: %s", after)
 	}
@@ -71,7 +73,7 @@ func TestKeyOfAnotherTypeIsAChangedOne(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := s.dialer(func(o *Options, _ *openssh.Machine, _ *limits) { o.KnownHostsFiles = []string{s.known(key)} })
-	wantError(t, openError(t, d, s.connection()), runner.KindUnreachable, "ssh-rsa SHA256:", "ssh-ed25519 SHA256:")
+	wantError(t, openError(t, d, s.connection()), advice.KindUnreachable, "ssh-rsa SHA256:", "ssh-ed25519 SHA256:")
 }
 
 func TestNewHostKeysAreRemembered(t *testing.T) {
@@ -127,7 +129,7 @@ func TestKeyThatAnotherRunHasAcceptedCounts(t *testing.T) {
 	}
 	_, _ = f.Write(text)
 	f.Close()
-	wantError(t, openError(t, d, s.connection()), runner.KindUnreachable, ssh.FingerprintSHA256(other.PublicKey()))
+	wantError(t, openError(t, d, s.connection()), advice.KindUnreachable, ssh.FingerprintSHA256(other.PublicKey()))
 }
 
 func TestUnparsableLinesAreSkipped(t *testing.T) {
@@ -145,11 +147,11 @@ func TestUnparsableLinesAreSkipped(t *testing.T) {
 	write("host ssh-unknown AAAA\nnonsense\n" + strings.Repeat("x", 70<<10) + "\n" + string(good))
 	s.open(s.dialer(withFile))
 	write("nonsense nonsense nonsense\n\n" + string(old))
-	wantError(t, openError(t, s.dialer(withFile), s.connection()), runner.KindUnreachable, file+":3")
+	wantError(t, openError(t, s.dialer(withFile), s.connection()), advice.KindUnreachable, file+":3")
 	write("@revoked * ssh-ed25519 broken\n" + string(good))
-	wantError(t, openError(t, s.dialer(withFile), s.connection()), runner.KindUnreachable, file+":1", "revocation")
+	wantError(t, openError(t, s.dialer(withFile), s.connection()), advice.KindUnreachable, file+":1", "revocation")
 	write("@revoked * " + strings.SplitN(string(good), " ", 2)[1] + string(good))
-	wantError(t, openError(t, s.dialer(withFile), s.connection()), runner.KindUnreachable, "revoked", file+":1")
+	wantError(t, openError(t, s.dialer(withFile), s.connection()), advice.KindUnreachable, "revoked", file+":1")
 }
 
 func TestHostCertificates(t *testing.T) {
@@ -178,9 +180,10 @@ func TestLoginRefused(t *testing.T) {
 	connection := s.connection()
 	key, signer := keyFile(t, "")
 	connection.PrivateKeyFile = key
-	wantError(t, openError(t, s.dialer(), connection), runner.KindUnreachable, key, ssh.FingerprintSHA256(signer.PublicKey()), "admin@127.0.0.1", "the server accepts publickey")
+	wantError(t, openError(t, s.dialer(), connection), advice.KindUnreachable, key,
+		ssh.FingerprintSHA256(signer.PublicKey()), "admin@127.0.0.1", "the server accepts publickey")
 	connection.PrivateKeyFile = ""
-	wantError(t, openError(t, s.dialer(), connection), runner.KindUnreachable, "no key was available")
+	wantError(t, openError(t, s.dialer(), connection), advice.KindUnreachable, "no key was available")
 }
 
 func TestPrivateKeys(t *testing.T) {
@@ -192,14 +195,14 @@ func TestPrivateKeys(t *testing.T) {
 	}
 	cases := map[string]struct {
 		path  string
-		kind  string
+		kind  advice.Kind
 		parts []string
 		input bool // Validate finds the error too
 	}{
-		"missing":    {"/no/such/key", runner.KindUnreachable, []string{"/no/such/key"}, true},
-		"broken":     {broken, runner.KindUnreachable, []string{broken}, true},
-		"folder":     {t.TempDir(), runner.KindUnreachable, []string{"not a regular file"}, true},
-		"passphrase": {encrypted, runner.KindUnreachable, []string{encrypted + " needs a passphrase", "ssh-add"}, false},
+		"missing":    {"/no/such/key", advice.KindUnreachable, []string{"/no/such/key"}, true},
+		"broken":     {broken, advice.KindUnreachable, []string{broken}, true},
+		"folder":     {t.TempDir(), advice.KindUnreachable, []string{"not a regular file"}, true},
+		"passphrase": {encrypted, advice.KindUnreachable, []string{encrypted + " needs a passphrase", "ssh-add"}, false},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -272,7 +275,7 @@ func TestAgent(t *testing.T) {
 	// A server gives up after six keys, so the named key must come before the
 	// agent's.
 	crowded := agentWith(t, others...)
-	wantError(t, openError(t, withAgent(crowded), connection), runner.KindUnreachable, "IdentitiesOnly")
+	wantError(t, openError(t, withAgent(crowded), connection), advice.KindUnreachable, "IdentitiesOnly")
 	s.open(withAgent(crowded))
 
 	// An encrypted file stands for the agent's key.
@@ -316,8 +319,8 @@ func TestPassword(t *testing.T) {
 	client.Close()
 	asked.Store(0)
 	connection.Password = config.NewSecret("wrong-value")
-	typed := wantError(t, openError(t, s.dialer(), connection), runner.KindUnreachable, "the password")
-	if strings.Contains(typed.Error()+typed.Hint, "wrong-value") || asked.Load() != 1 {
+	typed := wantError(t, openError(t, s.dialer(), connection), advice.KindUnreachable, "the password")
+	if strings.Contains(typed.Error()+typed.Advice().String(), "wrong-value") || asked.Load() != 1 {
 		t.Errorf("asked %d times: %v", asked.Load(), typed)
 	}
 }
@@ -353,7 +356,7 @@ func TestHandshakeThatHangs(t *testing.T) {
 			}
 			d := s.dialer(func(_ *Options, _ *openssh.Machine, l *limits) { l.handshake = 200 * time.Millisecond })
 			err := openError(t, d, s.connection())
-			wantError(t, err, runner.KindUnreachable, c.part)
+			wantError(t, err, advice.KindUnreachable, c.part)
 			if name == "cut" && connections.Load() != 4 {
 				t.Errorf("%d tries, want 4", connections.Load())
 			}
@@ -548,15 +551,16 @@ func TestJumpHosts(t *testing.T) {
 		}
 		client.Close()
 		connection.Port = 1
-		wantError(t, openError(t, d, connection), runner.KindUnreachable, "did not connect to 127.0.0.1:1")
+		wantError(t, openError(t, d, connection), advice.KindUnreachable, "did not connect to 127.0.0.1:1")
 		connection.CommonArgs = []string{"-J", "nobody@127.0.0.1:" + port(bastion)}
-		wantError(t, openError(t, d, connection), runner.KindUnreachable, "jump host 127.0.0.1: nobody@127.0.0.1", "the login was refused")
+		wantError(t, openError(t, d, connection), advice.KindUnreachable, "jump host 127.0.0.1: nobody@127.0.0.1",
+			"the login was refused")
 	})
 	t.Run("a jump host's key is checked", func(t *testing.T) {
 		d := s.dialer(func(_ *Options, m *openssh.Machine, _ *limits) { m.Home = home }) // its known_hosts has only s
 		connection := s.connection()
 		connection.CommonArgs = []string{"-J", "bastion"}
-		wantError(t, openError(t, d, connection), runner.KindUnreachable, "jump host bastion", port(bastion))
+		wantError(t, openError(t, d, connection), advice.KindUnreachable, "jump host bastion", port(bastion))
 	})
 	t.Run("a jump host that came back", func(t *testing.T) {
 		d := s.dialer(func(o *Options, m *openssh.Machine, _ *limits) { o.KnownHostsFiles, m.Home = []string{files}, home })

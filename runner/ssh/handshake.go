@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/run/openssh"
-	"github.com/pgrun/pgrun/runner"
 )
 
 // login is the state of one handshake. How far the handshake got determines the explanation of an error.
@@ -104,7 +104,7 @@ func (d *Dialer) logIn(l *login, raw net.Conn) outcome {
 }
 
 // timeoutError returns the error for a handshake that timed out.
-func (l *login) timeoutError(limit time.Duration) *runner.FailureError {
+func (l *login) timeoutError(limit time.Duration) *advice.Problem {
 	if l.keySeen.Load() {
 		return noConnection("possible causes: slow DNS or PAM on the host, or an SSH agent that is waiting for confirmation",
 			"%s: the login timed out after %s", l.target, limit)
@@ -115,7 +115,7 @@ func (l *login) timeoutError(limit time.Duration) *runner.FailureError {
 
 // explainError turns an error from x/crypto/ssh into one that helps the operator.
 func (l *login) explainError(err error) error {
-	var typed *runner.FailureError
+	var typed *advice.Problem
 	var old *ssh.AlgorithmNegotiationError
 	if known := l.keyError.Load(); known != nil {
 		err = *known
@@ -167,7 +167,7 @@ func withoutSHA1(signer ssh.Signer) ssh.Signer {
 
 // negotiationError returns the error for a server that has no algorithm in common with
 // pgrun.
-func (l *login) negotiationError(e *ssh.AlgorithmNegotiationError) *runner.FailureError {
+func (l *login) negotiationError(e *ssh.AlgorithmNegotiationError) *advice.Problem {
 	offered := slices.DeleteFunc(slices.Clone(e.RequestedAlgorithms), func(name string) bool {
 		return strings.HasPrefix(name, "kex-strict-") || strings.HasPrefix(name, "ext-info-") // not algorithms
 	})

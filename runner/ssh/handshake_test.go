@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/run/openssh"
 	"github.com/pgrun/pgrun/inventory"
-	"github.com/pgrun/pgrun/runner"
 )
 
 // pgrun refuses a server that offers only algorithms with SHA-1, and says which
@@ -34,7 +34,7 @@ func TestOldServersAreRefused(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := newServer(t)
 			s.set(func() { s.config.Config = c.config })
-			typed := wantError(t, openError(t, s.dialer(), s.connection()), runner.KindUnreachable, c.parts...)
+			typed := wantError(t, openError(t, s.dialer(), s.connection()), advice.KindUnreachable, c.parts...)
 			if strings.Contains(typed.Error(), "ssh:") {
 				t.Errorf("the library speaks: %v", typed)
 			}
@@ -81,7 +81,7 @@ func TestNoSignatureWithSHA1(t *testing.T) {
 			client.Close()
 			s.set(func() { s.config.PublicKeyAuthAlgorithms = []string{ssh.KeyAlgoRSA} })
 			d, c = made()
-			wantError(t, openError(t, d, c), runner.KindUnreachable, "rsa-sha2-256")
+			wantError(t, openError(t, d, c), advice.KindUnreachable, "rsa-sha2-256")
 		})
 	}
 }

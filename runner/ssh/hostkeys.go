@@ -14,8 +14,8 @@ import (
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/crypto/ssh/knownhosts"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/run/openssh"
-	"github.com/pgrun/pgrun/runner"
 )
 
 // hostKeys checks host keys against known_hosts files. The files are read once,
@@ -121,7 +121,7 @@ func publicKeyFile(key ssh.PublicKey) string {
 func (h *hostKeys) explainError(t *openssh.Target, key ssh.PublicKey, err error) error {
 	var keyError *knownhosts.KeyError
 	var revoked *knownhosts.RevokedError
-	var typed *runner.FailureError
+	var typed *advice.Problem
 	switch {
 	case err == nil:
 		return nil

@@ -7,15 +7,15 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
-	"github.com/pgrun/pgrun/runner"
 )
 
 // uploadAndStart uploads the binary, installs it and starts the worker.
 func (c *Client) uploadAndStart(ctx context.Context, self Binary, n hostPlatform, argv []string) (*Stream, error) {
 	path, err := self.For(n.goos, n.goarch)
 	if err != nil {
-		return nil, &runner.FailureError{Kind: runner.KindFailed, Err: fmt.Errorf("%s: %w", c.target, err)}
+		return nil, advice.KindFailed.Wrap(fmt.Errorf("%s: %w", c.target, err))
 	}
 	release, err := c.dialer.forks.acquire(ctx, "")
 	if err != nil {
@@ -25,11 +25,11 @@ func (c *Client) uploadAndStart(ctx context.Context, self Binary, n hostPlatform
 	file := c.dialer.binaries.fileFor(path)
 	hash, err := file.hash()
 	if err != nil {
-		return nil, &runner.FailureError{Kind: runner.KindFailed, Err: err}
+		return nil, advice.KindFailed.Wrap(err)
 	}
 	packed, err := file.packed()
 	if err != nil {
-		return nil, &runner.FailureError{Kind: runner.KindFailed, Err: err}
+		return nil, advice.KindFailed.Wrap(err)
 	}
 	dir, err := c.makeUploadDir(ctx, len(packed))
 	if err != nil {

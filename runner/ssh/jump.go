@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/run/openssh"
-	"github.com/pgrun/pgrun/runner"
 )
 
 // jumpHosts holds the connections to jump hosts. All hosts behind the same chain of jump hosts share one connection.
@@ -56,11 +56,11 @@ func (e *jumpError) Unwrap() error { return e.cause }
 
 // blameJumpHost names the jump host in a failure, unless an earlier one of the chain has failed.
 func blameJumpHost(alias string, err error) error {
-	typed, isFailure := errors.AsType[*runner.FailureError](err)
+	typed, isFailure := errors.AsType[*advice.Problem](err)
 	if _, isBlamed := errors.AsType[*jumpError](err); isBlamed || !isFailure {
 		return err
 	}
-	return &runner.FailureError{Kind: typed.Kind, Hint: typed.Hint, Err: &jumpError{alias, typed.Err}}
+	return typed.Kind.Wrap(&jumpError{alias, typed.Cause}).Hint(typed.Advice())
 }
 
 var errJumpEnded = errors.New("the connection to the jump host has ended")

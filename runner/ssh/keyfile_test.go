@@ -11,8 +11,8 @@ import (
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/crypto/ssh/knownhosts"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/run/openssh"
-	"github.com/pgrun/pgrun/runner"
 )
 
 // The operator compares the presented key with a file on the host, which has one for each type.
@@ -28,8 +28,8 @@ func TestAdviceNamesTheFileOfThePresentedKey(t *testing.T) {
 	h := &hostKeys{files: []string{"known_hosts"}, origin: func(file string) string { return file }}
 	for _, known := range [][]knownhosts.KnownKey{nil, {{Key: key}}} {
 		err := h.explainError(&openssh.Target{KeyName: "db1:22"}, key, &knownhosts.KeyError{Want: known})
-		failure, _ := errors.AsType[*runner.FailureError](err)
-		if failure == nil || !strings.Contains(failure.Hint, "ssh-keygen -lf /etc/ssh/ssh_host_ecdsa_key.pub") {
+		failure, _ := errors.AsType[*advice.Problem](err)
+		if failure == nil || !strings.Contains(failure.Advice().String(), "ssh-keygen -lf /etc/ssh/ssh_host_ecdsa_key.pub") {
 			t.Errorf("%+v", failure)
 		}
 	}

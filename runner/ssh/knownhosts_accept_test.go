@@ -9,9 +9,9 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/run/openssh"
 	"github.com/pgrun/pgrun/inventory"
-	"github.com/pgrun/pgrun/runner"
 )
 
 // Only the operator's flag accepts new host keys, not an option in the
@@ -27,7 +27,7 @@ func TestNewHostKeysComeByTheFlagOnly(t *testing.T) {
 	}
 	d := s.dialer(func(o *Options, used *openssh.Machine, _ *limits) { o.KnownHostsFiles, *used = nil, m })
 	c := s.connection()
-	wantError(t, openError(t, d, c), runner.KindUnreachable, "--accept-new-host-keys")
+	wantError(t, openError(t, d, c), advice.KindUnreachable, "--accept-new-host-keys")
 	if _, err := os.Stat(filepath.Join(m.Home, ".ssh", "known_hosts")); err == nil {
 		t.Error("known_hosts was written")
 	}
@@ -42,7 +42,7 @@ func TestAMissingKnownHostsFileIsCalledMissing(t *testing.T) {
 	d := s.dialer(func(o *Options, _ *openssh.Machine, _ *limits) {
 		o.KnownHostsFiles, o.AcceptNewHostKeys = []string{path}, true
 	})
-	wantError(t, openError(t, d, s.connection()), runner.KindUnreachable, path+" is missing", "named known_hosts")
+	wantError(t, openError(t, d, s.connection()), advice.KindUnreachable, path+" is missing", "named known_hosts")
 }
 
 // A key is added only to files of host keys. In another file the line could
@@ -83,7 +83,7 @@ func TestNewHostKeysGoToKnownHostsOnly(t *testing.T) {
 				o.KnownHostsFiles, o.AcceptNewHostKeys = []string{path}, true
 			})
 			if !c.taken {
-				wantError(t, openError(t, d, s.connection()), runner.KindUnreachable, path, "known_hosts")
+				wantError(t, openError(t, d, s.connection()), advice.KindUnreachable, path, "known_hosts")
 				if after, _ := os.ReadFile(path); string(after) != strings.TrimPrefix(c.text, "-") {
 					t.Errorf("written: %q", after)
 				}

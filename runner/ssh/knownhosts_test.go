@@ -11,8 +11,8 @@ import (
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/sys/unix"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/run/openssh"
-	"github.com/pgrun/pgrun/runner"
 )
 
 // Newer versions of OpenSSH add keys of a kind that pgrun does not know. That
@@ -66,7 +66,7 @@ func TestKnownHostsThatAnotherProgramKeepsLocked(t *testing.T) {
 	}
 	s.open(d)
 	for range 2 {
-		wantError(t, <-waits, runner.KindUnreachable, file, "another program keeps it locked")
+		wantError(t, <-waits, advice.KindUnreachable, file, "another program keeps it locked")
 	}
 	if err := unix.Flock(int(other.Fd()), unix.LOCK_UN); err != nil {
 		t.Fatal(err)

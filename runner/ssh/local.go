@@ -15,7 +15,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/advice"
 )
 
 // isLocal reports whether the client stands for this machine, and so has no SSH connection.
@@ -94,7 +94,7 @@ func needsRootError(hint, why string) error {
 		name = cmp.Or(u.Username, name)
 	}
 	what := fmt.Errorf("pgrun needs root on this machine, but runs as %s, and %s", name, why)
-	return &runner.FailureError{Kind: runner.KindFailed, Hint: hint, Err: sudoError{what}}
+	return advice.KindFailed.Wrap(sudoError{what}).Hint(advice.Say(hint))
 }
 
 // process is a command on this machine.

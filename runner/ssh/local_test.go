@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/inventory"
-	"github.com/pgrun/pgrun/runner"
 )
 
 func TestLocalWorker(t *testing.T) {
@@ -48,7 +48,7 @@ func TestLocalWorker(t *testing.T) {
 			defer client.Close()
 			stream, err := client.StartWorker(t.Context(), binary, []string{"worker"})
 			if c.failure != "" {
-				wantError(t, err, runner.KindFailed, c.failure)
+				wantError(t, err, advice.KindFailed, c.failure)
 				return
 			}
 			if err != nil {

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/run/openssh"
 	"github.com/pgrun/pgrun/inventory"
-	"github.com/pgrun/pgrun/runner"
 )
 
 // relay is a ProxyCommand's script that connects to the test's server.
@@ -69,25 +69,25 @@ func TestHostKeyIsCheckedBehindAProxyCommand(t *testing.T) {
 	c, ids := byCommand(t, s, relay)
 	file := s.known(other.PublicKey())
 	d := s.dialer(func(o *Options, _ *openssh.Machine, _ *limits) { o.KnownHostsFiles = []string{file} })
-	wantError(t, openError(t, d, c), runner.KindUnreachable, "ssh-keygen -R")
+	wantError(t, openError(t, d, c), advice.KindUnreachable, "ssh-keygen -R")
 	wantReaped(t, ids())
 }
 
 func TestProxyCommandThatFails(t *testing.T) {
 	s := newServer(t)
 	c, ids := byCommand(t, s, `echo "TargetNotConnected: $1" >&2; exit 254`)
-	wantError(t, openError(t, s.dialer(), c), runner.KindUnreachable,
+	wantError(t, openError(t, s.dialer(), c), advice.KindUnreachable,
 		"exited with code 254: TargetNotConnected: 127.0.0.1")
 	wantReaped(t, ids())
 	c.CommonArgs = []string{"-o", "ProxyCommand=pgrun-no-such-program"}
-	wantError(t, openError(t, s.dialer(), c), runner.KindUnreachable, "exited with code 127", "not found")
+	wantError(t, openError(t, s.dialer(), c), advice.KindUnreachable, "exited with code 127", "not found")
 }
 
 func TestProxyCommandThatHangsIsKilled(t *testing.T) {
 	s := newServer(t)
 	c, ids := byCommand(t, s, `trap '' TERM; echo waiting >&2; sleep 60`)
 	d := s.dialer(func(_ *Options, _ *openssh.Machine, l *limits) { l.dial, l.handshake = time.Second, time.Second })
-	wantError(t, openError(t, d, c), runner.KindUnreachable, "no SSH handshake within 2s, through ProxyCommand", "waiting")
+	wantError(t, openError(t, d, c), advice.KindUnreachable, "no SSH handshake within 2s, through ProxyCommand", "waiting")
 	wantReaped(t, ids())
 }
 

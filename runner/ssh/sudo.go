@@ -7,8 +7,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/runner"
 )
 
 // sudoOptions returns the command-line options for sudo.
@@ -73,7 +73,7 @@ func (c *Client) checkPassword() error {
 
 // wrongPassword returns the error for a rejected sudo password. It omits the host name, so that the report can merge
 // the errors of all hosts.
-func wrongPassword() *runner.FailureError {
+func wrongPassword() *advice.Problem {
 	return failedError("give the login user's password with -K or --become-password-file; "+
 		"ansible_become_password overrides both", "sudo: incorrect password; it was tried once")
 }
@@ -98,7 +98,7 @@ func isSudoMessage(stderr string) bool {
 	return false
 }
 
-func (c *Client) explainSudoError(stderr string) *runner.FailureError {
+func (c *Client) explainSudoError(stderr string) *advice.Problem {
 	const ask = "add -K (--ask-become-pass) or --become-password-file, or set ansible_become_password"
 	user := c.target.User
 	hint := fmt.Sprintf("pgrun needs root there; log in as root, or give %s a rule such as "+
@@ -119,5 +119,5 @@ func (c *Client) explainSudoError(stderr string) *runner.FailureError {
 	case !c.password.IsSet(): // sudo's messages may be in another language
 		hint += "; if sudo requires a password, " + ask
 	}
-	return &runner.FailureError{Kind: runner.KindFailed, Hint: hint, Err: sudoError{what}}
+	return advice.KindFailed.Wrap(sudoError{what}).Hint(advice.Say(hint))
 }

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/run/openssh"
-	"github.com/pgrun/pgrun/runner"
 )
 
 const sudoPassword = `it's $HOME \ and more`
@@ -87,7 +87,7 @@ func TestWrongPasswordIsTriedOnce(t *testing.T) {
 			s.program("sudo", c.script)
 			for range 2 { // as status --watch does
 				_, err := s.open(d).StartWorker(t.Context(), binary, []string{"worker"})
-				output := wantError(t, err, runner.KindFailed, "incorrect password", "-K")
+				output := wantError(t, err, advice.KindFailed, "incorrect password", "-K")
 				if strings.Contains(output.Error(), "127.") {
 					t.Errorf("it cannot be said once for all hosts: %v", output)
 				}
@@ -124,7 +124,7 @@ func TestWhichPasswordCounts(t *testing.T) {
 			binary := workerBinary(t, echoWorker)
 			if c.failure != "" {
 				_, err := client.StartWorker(t.Context(), binary, []string{"worker"})
-				wantError(t, err, runner.KindFailed, c.failure)
+				wantError(t, err, advice.KindFailed, c.failure)
 				return
 			}
 			if hello := echoAndClose(t, startWorker(t, client, binary)); !strings.Contains(hello, d.roots[0]) {

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
-	"github.com/pgrun/pgrun/runner"
 )
 
 // StartWorker starts this program on the host as root, uploading the binary first if it is missing. If ansible_become
@@ -39,7 +39,7 @@ func (c *Client) launchWorker(ctx context.Context, self Binary, argv []string) (
 	}
 	hashes, err := c.dialer.binaries.allHashes(self)
 	if err != nil {
-		return nil, &runner.FailureError{Kind: runner.KindFailed, Err: err}
+		return nil, advice.KindFailed.Wrap(err)
 	}
 	token := newToken()
 	options, roots := strings.Join(c.sudoOptions(token), " "), strings.Join(c.dialer.roots, " ")

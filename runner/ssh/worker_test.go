@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/run/openssh"
-	"github.com/pgrun/pgrun/runner"
 )
 
 // echoAndClose sends a line to an echoing worker and then ends the worker.
@@ -127,14 +127,14 @@ func TestNoiseOfALogin(t *testing.T) {
 
 	noise = strings.Repeat("x", 70<<10)
 	_, err := client.StartWorker(context.Background(), binary, []string{"worker"})
-	wantError(t, err, runner.KindFailed, "the worker had not started after 64 KiB", "xxxx")
+	wantError(t, err, advice.KindFailed, "the worker had not started after 64 KiB", "xxxx")
 }
 
 // wantError checks the kind of an error, and that its text or hint contains all
 // parts.
-func wantError(t *testing.T, err error, kind string, parts ...string) *runner.FailureError {
+func wantError(t *testing.T, err error, kind advice.Kind, parts ...string) *advice.Problem {
 	t.Helper()
-	var typed *runner.FailureError
+	var typed *advice.Problem
 	if !errors.As(err, &typed) {
 		t.Fatalf("got %v, want a FailureError", err)
 	}
@@ -142,8 +142,8 @@ func wantError(t *testing.T, err error, kind string, parts ...string) *runner.Fa
 		t.Errorf("kind %q, want %q: %v", typed.Kind, kind, err)
 	}
 	for _, part := range parts {
-		if !strings.Contains(typed.Error()+"\n"+typed.Hint, part) {
-			t.Errorf("%q is missing in %q (hint %q)", part, typed.Error(), typed.Hint)
+		if !strings.Contains(typed.Error()+"\n"+typed.Advice().String(), part) {
+			t.Errorf("%q is missing in %q (hint %q)", part, typed.Error(), typed.Advice().String())
 		}
 	}
 	return typed
@@ -169,7 +169,7 @@ func TestSudoRefused(t *testing.T) {
 			client := s.open(d)
 			s.program("sudo", c.script)
 			_, err := client.StartWorker(context.Background(), binary, []string{"worker"})
-			wantError(t, err, runner.KindFailed, c.part, c.hint)
+			wantError(t, err, advice.KindFailed, c.part, c.hint)
 			if n := len(s.commands()); n != 1 {
 				t.Errorf("%d commands: nothing must be uploaded", n)
 			}
@@ -178,7 +178,7 @@ func TestSudoRefused(t *testing.T) {
 			echoAndClose(t, startWorker(t, client, binary))
 			s.program("sudo", c.script)
 			_, err = client.StartWorker(context.Background(), binary, []string{"worker"})
-			wantError(t, err, runner.KindFailed, c.part, c.hint)
+			wantError(t, err, advice.KindFailed, c.part, c.hint)
 		})
 	}
 }
@@ -216,11 +216,11 @@ func TestPlatforms(t *testing.T) {
 	s.program("uname", "echo Linux riscv64")
 	client := s.open(d)
 	_, err := client.StartWorker(context.Background(), binary, []string{"worker"})
-	wantError(t, err, runner.KindFailed, "riscv64", "x86_64")
+	wantError(t, err, advice.KindFailed, "riscv64", "x86_64")
 	s.program("uname", "echo Linux aarch64")
 	delete(binary, "linux/arm64")
 	_, err = client.StartWorker(context.Background(), binary, []string{"worker"})
-	wantError(t, err, runner.KindFailed, "no binary for linux/arm64")
+	wantError(t, err, advice.KindFailed, "no binary for linux/arm64")
 	s.program("uname", "echo Linux x86_64")
 	echoAndClose(t, startWorker(t, client, binary))
 }
@@ -237,7 +237,7 @@ func TestStalledUpload(t *testing.T) {
 	s.set(func() { s.stuckSFTP = true })
 	d := s.dialer(func(_ *Options, _ *openssh.Machine, l *limits) { l.stall = 200 * time.Millisecond })
 	_, err := s.open(d).StartWorker(context.Background(), workerBinary(t, echoWorker), []string{"worker"})
-	wantError(t, err, runner.KindUnreachable, "the upload of the worker made no progress for 200ms")
+	wantError(t, err, advice.KindUnreachable, "the upload of the worker made no progress for 200ms")
 }
 
 func TestAChannelIsNotAwaitedAfterTheConnectionHasEnded(t *testing.T) {
@@ -255,7 +255,7 @@ func TestDamagedUploadIsRefused(t *testing.T) {
 	d, binary := s.dialer(), workerBinary(t, echoWorker)
 	s.program("gzip", `echo "something else"`)
 	_, err := s.open(d).StartWorker(context.Background(), binary, []string{"worker"})
-	wantError(t, err, runner.KindFailed, "FAILED", d.roots[0], d.roots[1])
+	wantError(t, err, advice.KindFailed, "FAILED", d.roots[0], d.roots[1])
 	nothingLeft(t, s.home)
 }
 
@@ -295,7 +295,7 @@ func TestNoSpaceForTheUpload(t *testing.T) {
 	s := newServer(t)
 	s.program("df", `echo head; echo "dev 100 100 1 100% /"`)
 	_, err := s.open(s.dialer()).StartWorker(context.Background(), workerBinary(t, echoWorker), []string{"worker"})
-	wantError(t, err, runner.KindFailed, "No space left", s.home, "/var/tmp")
+	wantError(t, err, advice.KindFailed, "No space left", s.home, "/var/tmp")
 	nothingLeft(t, s.home)
 }
 
@@ -355,7 +355,7 @@ func TestWorkerThatDoesNotStart(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s.set(func() { s.exec = c.exec })
 			_, err := s.open(short).StartWorker(context.Background(), workerBinary(t, echoWorker), []string{"worker"})
-			typed := wantError(t, err, runner.KindFailed, c.part)
+			typed := wantError(t, err, advice.KindFailed, c.part)
 			if strings.ContainsAny(typed.Error(), "\x1b\x00") {
 				t.Errorf("control characters reach the terminal: %q", typed.Error())
 			}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/internal/run/engine"
@@ -151,7 +152,7 @@ func (s *session) checkEarlyGate(ctx context.Context, a wire.Action) *runner.Fai
 	if err == nil {
 		return nil
 	}
-	return s.engine.Failure(runner.Refuse("gate before %s: %w", a.Name, err))
+	return s.engine.Failure(runner.Refusing("gate before %s: %w", a.Name, err))
 }
 
 func (s *session) checkDue(ctx context.Context, action runner.Action, o *runner.Observer) (why string, err error) {
@@ -269,7 +270,7 @@ func (s *session) runWithGates(ctx context.Context, a wire.Action, action runner
 			before = min(shortSettleTime, settleTime(action))
 		}
 		if err := s.waitForGate(ctx, "gate before "+a.Name, before, a, first, t); err != nil {
-			return runner.Refuse("gate before %s: %w", a.Name, err)
+			return runner.Refusing("gate before %s: %w", a.Name, err)
 		}
 	}
 	if err := action.Do(ctx, t); err != nil || action.Gate == nil {
@@ -379,9 +380,9 @@ func (s *session) noteOutcome(ctx context.Context, r wire.Reply) {
 	}
 	switch {
 	case failure == nil:
-	case failure.Kind == runner.KindRefused:
+	case failure.Kind == advice.KindRefused:
 		s.refused = true
-	case failure.Kind == runner.KindInterrupted:
+	case failure.Kind == advice.KindInterrupted:
 		s.unfinished = s.unfinished || errors.Is(context.Cause(ctx), errGone)
 	default:
 		s.unfinished = true

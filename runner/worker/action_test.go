@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -26,7 +27,7 @@ func TestRollingStep(t *testing.T) {
 	cases := map[string]struct {
 		action runner.Action
 		keep   func() error
-		kind   string
+		kind   advice.Kind
 		text   string
 		acted  int
 		states string
@@ -35,12 +36,12 @@ func TestRollingStep(t *testing.T) {
 		"not due any more": {action: runner.Action{OneByOne: true, Due: due(""), Do: do}, states: "act unchanged"},
 		"gate refuses": {
 			action: runner.Action{OneByOne: true, Due: due("stale"), Gate: closed, Do: do},
-			kind:   runner.KindRefused, text: "lag of 3 GiB", states: "act failed",
+			kind:   advice.KindRefused, text: "lag of 3 GiB", states: "act failed",
 		},
 		"no turn": {
 			action: runner.Action{OneByOne: true, Due: due("stale"), Do: do},
-			keep:   func() error { return runner.Refuse("etcd has no leader") },
-			kind:   runner.KindRefused, text: "no leader", states: "act failed",
+			keep:   func() error { return runner.Refusing("etcd has no leader") },
+			kind:   advice.KindRefused, text: "no leader", states: "act failed",
 		},
 		"parallel needs no turn": {
 			action: runner.Action{Do: do}, keep: func() error { return errors.New("asked for a turn") },
@@ -51,7 +52,7 @@ func TestRollingStep(t *testing.T) {
 		},
 		"panic": {
 			action: runner.Action{Do: func(context.Context, *runner.Target) error { panic("oh") }},
-			kind:   runner.KindInternal, text: "panic: oh", states: "act failed",
+			kind:   advice.KindInternal, text: "panic: oh", states: "act failed",
 		},
 	}
 	for name, c := range cases {
@@ -66,7 +67,7 @@ func TestRollingStep(t *testing.T) {
 			if failure == nil {
 				failure = &runner.Failure{}
 			}
-			if failure.Kind != c.kind || !strings.Contains(failure.Error, c.text) {
+			if failure.Kind != c.kind || !strings.Contains(failure.Error(), c.text) {
 				t.Errorf("failure %+v", failure)
 			}
 			if acted != c.acted || b.states() != c.states {
@@ -174,7 +175,7 @@ func TestNoChangeAfterMaintenanceLockIsLost(t *testing.T) {
 	b.setup(false)
 	b.send(wire.Request{Turn: &wire.Action{Role: "scripted", Name: "act"}})
 	failure := b.receive().Done.Failure
-	if failure == nil || !strings.Contains(failure.Error, "its lease ran out") || asked != 2 || changed != 1 {
+	if failure == nil || !strings.Contains(failure.Error(), "its lease ran out") || asked != 2 || changed != 1 {
 		t.Errorf("%+v; asked %d times, changed %d", failure, asked, changed)
 	}
 	if got := b.states(); got != "install changed, checkpoint unchanged, restart failed" {

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/internal/run/engine"
 	"github.com/pgrun/pgrun/internal/run/wire"
@@ -60,8 +61,8 @@ func TestEveryReadHasATimeout(t *testing.T) {
 				if reply.Surveyed != nil {
 					failure = reply.Surveyed.Failure
 				}
-				if failure == nil || !strings.Contains(failure.Error, c.says) ||
-					!strings.Contains(failure.Error, "timed out after 1m0s") {
+				if failure == nil || !strings.Contains(failure.Error(), c.says) ||
+					!strings.Contains(failure.Error(), "timed out after 1m0s") {
 					t.Errorf("%+v", failure)
 				}
 				if took := time.Since(began); took > engine.LookLimit+time.Second {
@@ -135,7 +136,7 @@ func TestAStopBlamesNobody(t *testing.T) {
 			<-asked
 			b.send(wire.Request{Stop: true})
 			failure := b.receive().Done.Failure
-			if failure == nil || failure.Kind != runner.KindInterrupted || strings.Contains(failure.Error, "db3") {
+			if failure == nil || failure.Kind != advice.KindInterrupted || strings.Contains(failure.Error(), "db3") {
 				t.Errorf("%+v", failure)
 			}
 			for _, e := range b.events {
@@ -163,7 +164,7 @@ func TestAStopIsNoRisk(t *testing.T) {
 	<-asked
 	b.send(wire.Request{Stop: true})
 	done := b.receive().Done
-	if done.Failure.Kind != runner.KindInterrupted || len(done.Overrides) > 0 {
+	if done.Failure.Kind != advice.KindInterrupted || len(done.Overrides) > 0 {
 		t.Errorf("%+v, with the overrides %v", done.Failure, done.Overrides)
 	}
 }

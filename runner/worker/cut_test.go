@@ -55,7 +55,7 @@ func TestTruncationLeaksNoPartOfASecret(t *testing.T) {
 	if failure == nil {
 		t.Fatal("no failure")
 	}
-	texts := []string{failure.Error, failure.Output, strings.Join(failure.Argv, " ")}
+	texts := []string{failure.Error(), failure.Output, strings.Join(failure.Argv, " ")}
 	for _, e := range b.events {
 		texts = append(texts, e.Why, e.Step)
 	}

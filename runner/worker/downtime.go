@@ -64,9 +64,9 @@ func (s *session) reportDowntime(ctx context.Context) bool {
 
 // reportRefusal adds what keeps runs from starting to the status.
 func (s *session) reportRefusal(role string, class runner.Finding, refusal error) {
-	f := runner.AllFindings(runner.Status{}, class.Wrap(refusal))[0]
+	f := class.From(refusal)
 	s.engine.Tell(runner.Event{
-		Event: runner.EventStatus, Role: role, State: runner.Failed, Why: f.Text, Finding: f,
+		Event: runner.EventStatus, Role: role, State: runner.Failed, Why: f.String(), Finding: f,
 		Cause: f.Kind == runner.FaultCause,
 	})
 }

@@ -3,6 +3,7 @@ package worker
 import (
 	"testing"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/internal/run/wire"
@@ -20,7 +21,7 @@ func TestNoRoleRunsOnAForeignHost(t *testing.T) {
 	s.peers = []runner.Peer{{Name: "db1", Claims: []runner.Claims{{Role: "etcd", Folders: []string{"/var/lib/etcd/a"}}}}}
 	ready := s.answerSetup(t.Context(),
 		&wire.Setup{Host: "db1", Unlocked: true, Sections: map[string]string{"scripted": ""}})
-	if ready.Downtime == nil || ready.Downtime.Kind != runner.KindRefused {
+	if ready.Downtime == nil || ready.Downtime.Kind != advice.KindRefused {
 		t.Errorf("the controller gets %+v", ready)
 	}
 	for action, isRefused := range map[string]bool{"": true, "destroy-check": true, bundle.DownloadAction: false} {

@@ -37,7 +37,7 @@ func TestAHostThatIsGoneIsNotWaitedForLong(t *testing.T) {
 						if acted.IsZero() {
 							return nil
 						}
-						return runner.Refuse("db2: %w", c.fault)
+						return runner.Refusing("db2: %w", c.fault)
 					},
 				}}}
 				b := startBench(t, role, lock, time.Hour)
@@ -52,7 +52,7 @@ func TestAHostThatIsGoneIsNotWaitedForLong(t *testing.T) {
 					t.Errorf("waited %s", waited)
 				}
 				want := fmt.Sprintf("still unhealthy %s after restart", waited.Round(time.Second))
-				if f := reply.Done.Failure; f == nil || !strings.Contains(f.Error, want) {
+				if f := reply.Done.Failure; f == nil || !strings.Contains(f.Error(), want) {
 					t.Errorf("%+v, want %q", f, want)
 				}
 				_ = b.in.Close()

@@ -21,7 +21,7 @@ type packaged struct {
 
 func (p *packaged) Installation(_ context.Context, o *runner.Observer) (modules.Module, error) {
 	if p.refuses {
-		return nil, runner.Refuse("%s is taken", o.Host.Name)
+		return nil, runner.Refusing("%s is taken", o.Host.Name)
 	}
 	return modules.Func{Name: p.name}, nil
 }

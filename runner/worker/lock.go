@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -24,8 +25,8 @@ const LockPath = "/run/pgrun/lock"
 const orphanedSuffix = "; its controller is gone, and the host is free as soon as the present step has ended"
 
 func lockedError(f *os.File) error {
-	return &runner.FailureError{Kind: runner.KindLocked, Err: fmt.Errorf("another run has locked this host: %s",
-		readOwner(f))}
+	return advice.KindLocked.Wrap(fmt.Errorf("another run has locked this host: %s",
+		readOwner(f)))
 }
 
 func hintRoot(err error) error {

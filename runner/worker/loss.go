@@ -84,7 +84,7 @@ func (s *session) watchPacketLoss(ctx context.Context) (report func()) {
 		group.Wait()
 		for _, f := range findings {
 			if f.Code != "" {
-				s.engine.Tell(runner.Event{Event: runner.EventStatus, State: runner.Failed, Why: f.Text, Finding: f})
+				s.engine.Tell(runner.Event{Event: runner.EventStatus, State: runner.Failed, Why: f.String(), Finding: f})
 			}
 		}
 	}
@@ -107,8 +107,7 @@ func measureLoss(ctx context.Context, r modules.Reader, self, peer runner.Peer, 
 	return runner.Finding{
 		Code: fault.PacketLoss, Object: peer.Name, Layer: runner.LayerNetwork, Kind: runner.FaultCause,
 		Hosts: []string{peer.Name, self.Name}, Link: runner.Link{To: peer.Name, Port: port},
-		Text: fmt.Sprintf("%d of %d attempts to connect to port %d of %s got no answer", lost, fullAttempts, port, peer.Name),
-	}
+	}.With(fmt.Sprintf("%d of %d attempts to connect to port %d of %s got no answer", lost, fullAttempts, port, peer.Name))
 }
 
 // chooseProbedPort returns the port of the service that logs the least, or 0. It is never Patroni's, whose short listen

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -55,9 +56,7 @@ func (w *lockWatch) check() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if owner := readOwner(w.file); owner != w.owner || !readModTime(w.file).Equal(w.modified) {
-		w.failure = &runner.FailureError{
-			Kind: runner.KindLocked, Err: fmt.Errorf("another run has locked this host during the check: %s", owner),
-		}
+		w.failure = advice.KindLocked.Wrap(fmt.Errorf("another run has locked this host during the check: %s", owner))
 	}
 	if w.failure != nil && w.stop != nil {
 		w.stop(w.failure)

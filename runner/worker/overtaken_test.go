@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -26,7 +27,7 @@ func TestOvertakenCheckStopsAndShowsNoDrift(t *testing.T) {
 	}}, lock, 0)
 	b.setup(true)
 	f := b.apply()
-	if f == nil || f.Kind != runner.KindLocked || !strings.HasSuffix(f.Error, "the check: bob") || len(b.events) > 0 {
+	if f == nil || f.Kind != advice.KindLocked || !strings.HasSuffix(f.Error(), "the check: bob") || len(b.events) > 0 {
 		t.Fatalf("%+v, events %+v", f, b.events)
 	}
 }
@@ -41,7 +42,7 @@ func TestOnlyARealRunLocksOutACheck(t *testing.T) {
 		t.Fatalf("beside another check: %+v", f)
 	}
 	startBench(t, role, lock, 0).setup(false)
-	if f := startBench(t, role, lock, 0).setup(true).Ready.Failure; f == nil || f.Kind != runner.KindLocked {
+	if f := startBench(t, role, lock, 0).setup(true).Ready.Failure; f == nil || f.Kind != advice.KindLocked {
 		t.Fatalf("beside a real run: %+v", f)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/run/engine"
@@ -38,7 +39,7 @@ func (s *session) readProcedureState(ctx context.Context, quorum bool) (j *runne
 
 // findProcedure returns the unfinished procedure that j describes. It also returns the refusal for conflicting runs, or
 // nil if the procedure no longer blocks them.
-func (s *session) findProcedure(j runner.Journal) (runner.Procedure, *runner.Refusal) {
+func (s *session) findProcedure(j runner.Journal) (runner.Procedure, *advice.Problem) {
 	for _, p := range s.worker.Registry.Procedures() {
 		if p.Name == j.Procedure {
 			return p, p.Refusal(s.roleView(""), j)
@@ -93,7 +94,7 @@ func (s *session) handleAdmit(ctx context.Context, run wire.Intent) {
 }
 
 // refuseIfParked returns a refusal if the run needs all hosts but an unfinished procedure keeps some out of service.
-func (s *session) refuseIfParked(p runner.Procedure, j *runner.Journal, steps []runner.Step) *runner.Refusal {
+func (s *session) refuseIfParked(p runner.Procedure, j *runner.Journal, steps []runner.Step) *advice.Problem {
 	if len(j.Parked) == 0 || !slices.ContainsFunc(steps, func(step runner.Step) bool {
 		return s.worker.Registry.Scope(step.Role, runner.Action{Name: step.Action})&runner.AllHosts != 0
 	}) {
@@ -131,16 +132,21 @@ func (s *session) reportProcedure(j *runner.Journal) {
 	}
 	position := " at step " + j.Step
 	// A procedure that never blocks other runs, such as an import, does not advance its step.
-	if p, _ := s.findProcedure(*j); len(p.Steps) > 0 && p.Steps[0].Whole {
+	p, refusal := s.findProcedure(*j)
+	if len(p.Steps) > 0 && p.Steps[0].Whole {
 		position = ""
 	}
 	s.engine.Tell(runner.Event{Event: runner.EventNote, Step: "procedure", Why: fmt.Sprintf(
 		"%s is in progress%s; %s started it", j.Procedure, position, cmp.Or(j.Owner, "an earlier release of pgrun"),
 	)})
 	if len(j.Parked) > 0 {
-		s.engine.Tell(runner.Event{Event: runner.EventNote, Step: "parked", Why: j.What})
+		why := advice.Say(j.What)
+		if p.Parking != nil {
+			why = p.Parking(*j)
+		}
+		s.engine.Tell(runner.Event{Event: runner.EventNote, Step: "parked"}.Saying(why))
 	}
-	if _, refusal := s.findProcedure(*j); refusal != nil {
+	if refusal != nil {
 		class := runner.Finding{Code: fault.ProcedureUnfinished, Layer: runner.LayerProcedure, Kind: runner.FaultCause}
 		s.reportRefusal(j.Procedure, class, refusal)
 	}

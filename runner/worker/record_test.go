@@ -38,9 +38,9 @@ func TestRecord(t *testing.T) {
 		"failed": {apply: func(ctx context.Context, t *runner.Target) error {
 			return errors.Join(changes(ctx, t), errors.New("no"))
 		}, want: []runner.LastRun{{Changed: 1, Failed: true}}},
-		"refused": {apply: func(context.Context, *runner.Target) error { return runner.Refuse("no") }},
+		"refused": {apply: func(context.Context, *runner.Target) error { return runner.Refusing("no") }},
 		"refused after a change": {apply: func(ctx context.Context, t *runner.Target) error {
-			return cmp.Or(changes(ctx, t), runner.Refuse("no"))
+			return cmp.Or[error](changes(ctx, t), runner.Refusing("no"))
 		}, want: []runner.LastRun{{Changed: 1, Failed: true}}},
 	} {
 		t.Run(name, func(t *testing.T) {

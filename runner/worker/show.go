@@ -131,20 +131,20 @@ func (s *session) reportStatus(ctx context.Context, a wire.Action, action runner
 	}
 	for _, note := range status.Notes {
 		s.engine.Tell(runner.Event{
-			Event: runner.EventNote, Role: a.Role, Action: a.Name, Step: note.Subject, Why: note.Text, Figures: note.Figures,
-		})
+			Event: runner.EventNote, Role: a.Role, Action: a.Name, Step: note.Subject, Figures: note.Figures,
+		}.Saying(note.Text))
 	}
 	for _, r := range status.Records {
 		s.engine.Tell(runner.Event{Event: runner.EventRecord, Role: a.Role, Action: a.Name, Record: r})
 	}
 	event.Step, event.State = "", runner.Failed
 	for _, f := range l.findings {
-		event.Why, event.Cause, event.Finding = f.Text, f.Kind == runner.FaultCause, f
+		event.Why, event.Cause, event.Finding = f.String(), f.Kind == runner.FaultCause, f
 		s.engine.Tell(event)
 	}
 	for _, other := range o.Watch.Clusters {
 		for _, f := range status.OtherFindings[other.Name] {
-			event.Why, event.Cause, event.Cluster, event.Finding = f.Text, false, other.Name, f
+			event.Why, event.Cause, event.Cluster, event.Finding = f.String(), false, other.Name, f
 			s.engine.Tell(event)
 		}
 	}

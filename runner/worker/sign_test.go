@@ -47,7 +47,8 @@ func TestCertificateComesInAFrame(t *testing.T) {
 			}
 			b.send(c.answer)
 			failure := b.receive().Done.Failure
-			if c.want == "" && (failure != nil || string(got) != "certificate") || c.want != "" && (failure == nil || !strings.Contains(failure.Error, c.want)) {
+			if c.want == "" && (failure != nil || string(got) != "certificate") || c.want != "" && (failure == nil ||
+				!strings.Contains(failure.Error(), c.want)) {
 				t.Errorf("%q, %+v", got, failure)
 			}
 		})

@@ -29,7 +29,7 @@ func addStartFaults(ctx context.Context, role runner.Role, o *runner.Observer, o
 	}
 	return append(slices.DeleteFunc(runner.AllFindings(check.Show(ctx, o)), func(f runner.Finding) bool {
 		return slices.ContainsFunc(own, func(known runner.Finding) bool { // the role has looked more closely
-			return known.Describe() == f.Describe() || f.Object != "" && known.Code == f.Code && known.Object == f.Object
+			return known.Describe().Equal(f.Describe()) || f.Object != "" && known.Code == f.Code && known.Object == f.Object
 		})
 	}), own...)
 }

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/status/observed"
 	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/modules"
@@ -80,16 +81,17 @@ func TestWhatWasNotReadIsUnknown(t *testing.T) {
 			r := &watchedReader{Reader: failingReader{err: c.err}, isRoot: c.isRoot}
 			var status runner.Status
 			guess := fmt.Sprintf("it does not respond (%v): restart it", failRead(t.Context(), r, c.how))
-			status.AddFindings(runner.Finding{Kind: runner.FaultDown, Broken: true, Text: guess})
+			status.AddFindings(runner.Finding{Kind: runner.FaultDown, Broken: true,
+				Problem: advice.Problem{What: advice.Say(guess)}})
 			record.Add(&status, observed.Etcd{})
 			got := r.conclude(&status, nil)
 			switch f := got[0]; {
 			case len(got) != 1:
 				t.Errorf("findings: %+v", got)
-			case !c.isUnknown && (f.Text != guess || len(status.Records) != 1):
+			case !c.isUnknown && (f.String() != guess || len(status.Records) != 1):
 				t.Errorf("the role's finding became %+v, with the records %v", f, status.Records)
 			case c.isUnknown && (f.Kind != runner.FaultUnknown || f.Broken || len(status.Records) > 0 ||
-				strings.Contains(f.Text, "restart") || !strings.Contains(f.Text, c.err.Error())):
+				strings.Contains(f.String(), "restart") || !strings.Contains(f.String(), c.err.Error())):
 				t.Errorf("got %+v, with the records %v", f, status.Records)
 			}
 		})
@@ -99,7 +101,7 @@ func TestWhatWasNotReadIsUnknown(t *testing.T) {
 func TestIgnoredDenialIsNotHealthy(t *testing.T) {
 	r := &watchedReader{Reader: failingReader{err: failOpen(syscall.EACCES)}}
 	_ = failRead(t.Context(), r, "file")
-	if got := r.conclude(&runner.Status{}, nil); len(got) != 1 || !strings.Contains(got[0].Text, "needs root") {
+	if got := r.conclude(&runner.Status{}, nil); len(got) != 1 || !strings.Contains(got[0].String(), "needs root") {
 		t.Errorf("findings: %+v", got)
 	}
 }
@@ -107,8 +109,9 @@ func TestIgnoredDenialIsNotHealthy(t *testing.T) {
 func TestUnreadableFileKeepsOtherFindings(t *testing.T) {
 	r := &watchedReader{Reader: failingReader{err: failOpen(syscall.EIO)}, isRoot: true}
 	err := runner.Finding{Broken: true}.Wrap(fmt.Errorf("cannot check: %w", failRead(t.Context(), r, "file")))
-	got := r.conclude(&runner.Status{Findings: []runner.Finding{{Text: "the disk is full"}}}, err)
-	if len(got) != 2 || got[0].Text != "the disk is full" || got[1].Kind != runner.FaultUnknown || got[1].Broken {
+	got := r.conclude(&runner.Status{Findings: []runner.Finding{{Problem: advice.Problem{What: advice.Say("the disk is " +
+		"full")}}}}, err)
+	if len(got) != 2 || got[0].String() != "the disk is full" || got[1].Kind != runner.FaultUnknown || got[1].Broken {
 		t.Errorf("findings: %+v", got)
 	}
 }
@@ -118,9 +121,9 @@ func TestStoppedUnitStaysDown(t *testing.T) {
 	_ = failRead(t.Context(), r, "file")
 	var status runner.Status
 	record.Add(&status, observed.DownUnit{Name: "etcd"})
-	status.AddFindings(runner.Finding{Kind: runner.FaultDown, Text: "inactive"},
-		runner.Finding{Kind: runner.FaultCause, Text: "no data"})
-	if got := r.conclude(&status, nil); len(got) != 1 || got[0].Text != "inactive" {
+	status.AddFindings(runner.Finding{Kind: runner.FaultDown, Problem: advice.Problem{What: advice.Say("inactive")}},
+		runner.Finding{Kind: runner.FaultCause, Problem: advice.Problem{What: advice.Say("no data")}})
+	if got := r.conclude(&status, nil); len(got) != 1 || got[0].String() != "inactive" {
 		t.Errorf("findings: %+v", got)
 	}
 }

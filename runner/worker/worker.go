@@ -22,6 +22,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/hostcmd"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/internal/run/local"
@@ -34,8 +35,8 @@ import (
 const Silence = 45 * time.Second
 
 var (
-	errStopped = &runner.FailureError{Kind: runner.KindInterrupted, Err: errors.New("the run was stopped")}
-	errGone    = &runner.FailureError{Kind: runner.KindInterrupted, Err: errors.New("the controller is gone")}
+	errStopped = advice.KindInterrupted.Wrap(errors.New("the run was stopped"))
+	errGone    = advice.KindInterrupted.Wrap(errors.New("the controller is gone"))
 )
 
 // Worker serves one controller.

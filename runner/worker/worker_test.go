@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -162,7 +163,7 @@ func TestApplyReportsEachStep(t *testing.T) {
 		t.Fatalf("%+v", ready)
 	}
 	failure := b.apply()
-	if failure == nil || failure.Kind != runner.KindFailed || failure.Error != "broken" {
+	if failure == nil || failure.Kind != advice.KindFailed || failure.Error() != "broken" {
 		t.Fatalf("failure %+v", failure)
 	}
 	if got, want := b.states(), "c skipped, a changed, b unchanged, d failed"; got != want {
@@ -214,7 +215,7 @@ func TestStopEndsTheStepInFlightAndNoMore(t *testing.T) {
 	}
 	close(finish)
 	failure := b.receive().Done.Failure
-	if failure == nil || failure.Kind != runner.KindInterrupted {
+	if failure == nil || failure.Kind != advice.KindInterrupted {
 		t.Fatalf("%+v", failure)
 	}
 	if !<-finished {
@@ -274,7 +275,7 @@ func TestSecondRunReportsTheLockOwner(t *testing.T) {
 	first := startBench(t, role, lock, 0)
 	first.setup(false)
 	failure := startBench(t, role, lock, 0).setup(false).Ready.Failure
-	if failure == nil || failure.Kind != runner.KindLocked || !strings.Contains(failure.Error, "alice") {
+	if failure == nil || failure.Kind != advice.KindLocked || !strings.Contains(failure.Error(), "alice") {
 		t.Fatalf("%+v", failure)
 	}
 	_ = first.in.Close()

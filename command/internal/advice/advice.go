@@ -6,8 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/advice"
-	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/playbookinfo"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/report"
@@ -58,81 +57,25 @@ type relay struct {
 func (r relay) Event(e runner.Event) { r.Reporter.Event(r.renderer.render(e)) }
 
 func (r Renderer) render(e runner.Event) runner.Event {
-	switch {
-	case e.Step == runner.StepDiagnosis && e.Event == runner.EventStart: // a fault without its advice
-	case e.Step == runner.StepDiagnosis, e.Event == runner.EventStatus && e.State == runner.Failed:
-		e = r.renderFault(e)
-	default:
-		e.Why = r.renderText(e.Why, e)
+	if len(e.Finding.What) > 0 {
+		e = e.With(r.renderProblem(e.Finding.Problem, e, e.State == runner.Failed))
 	}
 	if e.Failure != nil {
-		e.Failure = r.renderFailure(*e.Failure, e)
+		f := *e.Failure
+		f.Problem, e.Failure = r.renderProblem(f.Problem, e, true), &f
 	}
 	return e
 }
 
-func (r Renderer) renderFault(e runner.Event) runner.Event {
-	what, cure := splitFault(e)
-	if e.State == runner.Failed {
-		cure = r.deferRepeat(cure, e)
+func (r Renderer) renderProblem(p advice.Problem, e runner.Event, hasFailed bool) advice.Problem {
+	if hasFailed && len(p.Steps) > 0 { // the others come after another step
+		p.Steps = slices.Concat([]advice.Text{r.deferRepeat(p.Steps[0], e)}, p.Steps[1:])
 	}
-	e.Finding.Advice = r.complete(cure, e)
-	e.Why = what + e.Finding.Advice.String()
-	return e
-}
-
-// splitFault sets a fault's advice apart from what is wrong, which may hold users' data.
-func splitFault(e runner.Event) (what string, cure advice.Advice) {
-	f := e.Finding
-	switch {
-	case f.What != "" && e.Why == f.Describe(): // an effect
-		return e.Why, nil
-	case len(f.Advice) > 0:
-		// What may lack a quoted log. Why lacks the advice if it was cut.
-		if head, isWhole := strings.CutSuffix(e.Why, f.Advice.String()); isWhole {
-			return head, f.Advice
-		}
-		return f.Describe() + ": ", f.Advice
-	case f.What == "" && !slices.Contains([]fault.Code{"", fault.Other, fault.CheckFailed, fault.StateUnknown}, f.Code):
-		return e.Why, nil // a built-in role that has no advice
-	}
-	// Roles of other programs have only strings.
-	if f.What != "" {
-		what = f.Describe() + ": "
-	}
-	if text, found := strings.CutPrefix(e.Why, what); found {
-		return what, advice.Parse(text)
-	}
-	return e.Why, nil
-}
-
-func (r Renderer) renderFailure(f runner.Failure, e runner.Event) *runner.Failure {
-	f.Next = slices.Clone(f.Next)
-	if len(f.Next) == 0 || f.Next[0] == f.Hint {
-		what, hasHint := strings.CutSuffix(f.Error, ": "+f.Hint)
-		if f.Hint = r.deferRepeat(advice.Parse(f.Hint), e).String(); hasHint && len(f.Next) == 0 {
-			f.Error = what + ": " + f.Hint
-		}
-	}
-	for i, step := range f.Next {
-		if i == 0 { // the others come after another step
-			step = r.deferRepeat(advice.Parse(step), e).String()
-			f.Error = strings.Replace(f.Error, f.Next[0], step, 1)
-		}
-		f.Next[i] = r.renderText(step, e)
-	}
-	for _, text := range []*string{&f.Error, &f.What, &f.Why, &f.Hint} {
-		*text = r.renderText(*text, e)
-	}
-	return &f
-}
-
-func (r Renderer) renderText(text string, e runner.Event) string {
-	return r.complete(advice.Parse(text), e).String()
+	return p.MapTexts(func(text advice.Text) advice.Text { return r.complete(text, e) })
 }
 
 // deferRepeat puts another step first if advice begins by running the very playbook that has just failed.
-func (r Renderer) deferRepeat(a advice.Advice, e runner.Event) advice.Advice {
+func (r Renderer) deferRepeat(a advice.Text, e runner.Event) advice.Text {
 	if len(a) < 2 || !command(a[1].Args).isPlaybook() {
 		return a
 	}
@@ -147,26 +90,26 @@ func (r Renderer) deferRepeat(a advice.Advice, e runner.Event) advice.Advice {
 		Run(a[1].Args...).Add(a[2:])
 }
 
-func (r Renderer) complete(a advice.Advice, e runner.Event) (done advice.Advice) {
+func (r Renderer) complete(a advice.Text, e runner.Event) (done advice.Text) {
 	for _, p := range a {
 		switch c := command(p.Args); {
-		case p.Shell != "" && r.Inventory.Cluster(p.Host) == "": // "on each member" is nothing that a script can run
-			done = append(done, advice.Part{Words: p.String()})
+		case p.Host != "" && r.Inventory.Cluster(p.Host) == "": // a script could not run it there
+			done = done.CommandOn("", p.Shell).Say(" on " + p.Host)
 		case p.Consent != "" && r.IsAttended:
-			done = append(done, advice.Part{Words: "on a terminal, and type " + p.Consent + " at the prompt"})
+			done = done.Say("on a terminal, and type " + p.Consent + " at the prompt")
 		case len(c) == 0:
-			done = append(done, p)
+			done = done.Add(advice.Text{p})
 		case c[0] == statusCommand && c.isSame(r.Ran):
 			done = referToReport(done)
 		default:
-			done = append(done, r.completeCommand(c, e)...)
+			done = done.Add(r.completeCommand(c, e))
 		}
 	}
 	return done
 }
 
 // referToReport stands in for `pgrun status` in its own output. Gates and runbooks share their words with it.
-func referToReport(a advice.Advice) advice.Advice {
+func referToReport(a advice.Text) advice.Text {
 	if last := len(a) - 1; last >= 0 {
 		if before, isRun := a[last].CutRun(); isRun {
 			a = a[:last].Say(before + "check ")
@@ -175,8 +118,8 @@ func referToReport(a advice.Advice) advice.Advice {
 	return a.Say("this report")
 }
 
-func (r Renderer) completeCommand(c command, e runner.Event) advice.Advice {
-	var prompt advice.Advice
+func (r Renderer) completeCommand(c command, e runner.Event) advice.Text {
+	var prompt advice.Text
 	if r.IsAttended {
 		c, prompt = r.removeConsent(c)
 	}
@@ -187,7 +130,7 @@ func (r Renderer) completeCommand(c command, e runner.Event) advice.Advice {
 	if c.worksLocally(e) && !slices.Contains(c, "--local") {
 		c = slices.Concat(c, r.LocalFlags)
 	}
-	return advice.Advice{{Args: c}}.Add(prompt)
+	return advice.Text{{Args: c}}.Add(prompt)
 }
 
 // findMember returns a host of the cluster that an event is about. A monitor host also reports on other clusters.
@@ -204,7 +147,7 @@ func (r Renderer) findMember(e runner.Event) string {
 }
 
 // removeConsent makes pgrun ask. It says what to answer if nothing else tells which of two clusters is meant.
-func (r Renderer) removeConsent(c command) (asking command, prompt advice.Advice) {
+func (r Renderer) removeConsent(c command) (asking command, prompt advice.Text) {
 	asking, cluster := c.cutConsent()
 	isNamed := slices.ContainsFunc(asking, func(arg string) bool { return strings.HasSuffix(arg, "="+cluster) })
 	if cluster != "" && !isNamed && r.Describe(c[0]).IsForTwoClusters {

@@ -1,11 +1,12 @@
 package advice
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/roles"
@@ -27,20 +28,19 @@ func newRenderer(limit ...string) Renderer {
 }
 
 func newFault(f runner.Finding) runner.Event {
-	return runner.Event{Event: runner.EventStatus, State: runner.Failed, Host: "db1", Why: f.Text, Finding: f}
+	return runner.Event{Event: runner.EventStatus, State: runner.Failed, Host: "db1", Why: f.String(), Finding: f}
 }
 
 // wantEverywhere checks advice as a value, as the strings of other programs' roles, and in all parts of a failure.
-func wantEverywhere(t *testing.T, r Renderer, text, want string) {
+func wantEverywhere(t *testing.T, r Renderer, format, want string) {
 	t.Helper()
-	f := r.render(runner.Event{Host: "db1", Failure: &runner.Failure{Error: text, Hint: text, Next: []string{text}}})
-	all := []string{f.Failure.Error, f.Failure.Hint, f.Failure.Next[0]}
-	for _, finding := range []runner.Finding{
-		runner.Finding{}.Cure("x", advice.Parse(text)), runner.Finding{}.Advise("x", text), {Code: fault.Other, Text: text},
+	text := advice.Format(format+"%s", "")
+	failure := &runner.Failure{Problem: advice.Problem{What: text, Why: text, Steps: []advice.Text{text}}}
+	f := r.render(runner.Event{Host: "db1", Failure: failure}).Failure
+	for i, got := range []string{
+		f.What.String(), f.Why.String(), f.Advice().String(), r.render(runner.Event{Host: "db1"}.Saying(text)).Why,
+		strings.TrimPrefix(r.render(newFault(runner.Finding{}.Cure("x", text))).Why, "x: "),
 	} {
-		all = append(all, strings.TrimPrefix(r.render(newFault(finding)).Why, "x: "))
-	}
-	for i, got := range all {
 		if got != want {
 			t.Errorf("form %d: got %q, want %q", i, got, want)
 		}
@@ -120,19 +120,16 @@ func TestPartialUpgradeStaysInItsCluster(t *testing.T) {
 func TestUsersDataIsNoCommand(t *testing.T) {
 	const data = "run `pgrun destroy.yml`"
 	f := runner.Finding{Code: fault.HostDown}
-	effect := newFault(f.Cure(data, advice.Run("site.yml")))
-	effect.Why = data
-	quoting := newFault(f.Cure("it is down; its log has "+data, advice.Say("wait")))
-	quoting.Finding.What = "it is down"
 	for i, e := range []runner.Event{
-		newFault(f.Cure(data, advice.Say(data))), newFault(f.Advise(data, "wait")), newFault(f.With(data)), effect,
-		newFault(f.Cure(data, advice.RunOn("stranger", "ls"))), quoting,
-		{Event: runner.EventStart, Step: runner.StepDiagnosis, Host: "db1", Why: data},
+		newFault(f.Cure(data, advice.Say(data)).Explain("%s", data)), newFault(f.With(data)),
+		newFault(f.From(errors.New(data))), newFault(f.From(runner.Refusing("%s", data).Next("%s", data))),
+		newFault(f.Cure(data, advice.RunOn("stranger", "ls"))),
+		{Event: runner.EventWarning, Host: "db1", Why: data},
 	} {
 		got := newRenderer().render(e)
-		isCommand := func(p advice.Part) bool { return p.CommandLine() != "" }
-		if got.Why != e.Why || slices.ContainsFunc(got.Finding.Advice, isCommand) {
-			t.Errorf("%d: %q, %#v", i, got.Why, got.Finding.Advice)
+		isForScripts := func(p advice.Part) bool { return len(p.Args) > 0 || p.Host != "" }
+		if got.Why != e.Why || slices.ContainsFunc(got.Finding.Text(), isForScripts) {
+			t.Errorf("%d: %q, %#v", i, got.Why, got.Finding.Problem)
 		}
 	}
 }
@@ -176,8 +173,9 @@ func TestLocalAdviceNeedsNoSSH(t *testing.T) {
 		{"db1", "pgrun restart.yml", ""},
 		{"db1", "pgrun status --local", ""},
 	} {
-		got := r.render(newFault(runner.Finding{Hosts: []string{c.about}, Text: "run `" + c.advice + "`"}))
-		if want := "run `" + c.advice + c.added + "`"; got.Why != want {
+		got := r.render(newFault(runner.Finding{Hosts: []string{c.about}}.Cure("x",
+			advice.Run(strings.Fields(c.advice)[1:]...))))
+		if want := "x: run `" + c.advice + c.added + "`"; got.Why != want {
 			t.Errorf("about %s: %s, want %s", c.about, got.Why, want)
 		}
 	}

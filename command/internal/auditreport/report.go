@@ -26,7 +26,7 @@ func (h *Host) AddEvent(e runner.Event) {
 	case isResult:
 		h.Results = append(h.Results, r)
 	case e.Failure != nil:
-		h.Errors = append(h.Errors, strings.TrimSuffix(e.Failure.Error+": "+e.Failure.Hint, ": "))
+		h.Errors = append(h.Errors, e.Failure.String())
 	case e.State == runner.Failed && (e.Action == audit.Action || e.Role == ""):
 		h.Errors = append(h.Errors, e.Why)
 	}

@@ -1,11 +1,13 @@
 package historyreport
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/change/revision"
 	"github.com/pgrun/pgrun/internal/logs/history"
 	"github.com/pgrun/pgrun/internal/status/record"
@@ -92,11 +94,12 @@ func (c *Collector) Event(e runner.Event) {
 	}
 	switch {
 	case e.Failure != nil:
-		h.isUnreachable = h.isUnreachable || e.Failure.Kind == runner.KindUnreachable
-		why := strings.TrimSuffix("its history is missing: "+e.Failure.Error+"; "+e.Failure.Hint, "; ")
+		h.isUnreachable = h.isUnreachable || e.Failure.Kind == advice.KindUnreachable
+		why := strings.TrimSuffix(fmt.Sprintf("its history is missing: %s; %s", e.Failure.Describe(), e.Failure.Advice()),
+			"; ")
 		h.warnings = append(h.warnings, Warning{e.Host, why, e.Failure.Kind})
 	case IsOwn(e) && e.State == runner.Failed:
-		h.warnings = append(h.warnings, Warning{e.Host, "its history is incomplete: " + e.Why, runner.KindFailed})
+		h.warnings = append(h.warnings, Warning{e.Host, "its history is incomplete: " + e.Why, advice.KindFailed})
 	case IsOwn(e):
 		c.addRecord(h, e)
 	}

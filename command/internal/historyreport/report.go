@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/change/revision"
@@ -117,9 +118,9 @@ type Run struct {
 
 // Warning says what the report lacks.
 type Warning struct {
-	Host string `json:"host,omitempty"`
-	Why  string `json:"why"`
-	Kind string `json:"kind,omitempty"` // of the failure, if something could not be read
+	Host string      `json:"host,omitempty"`
+	Why  string      `json:"why"`
+	Kind advice.Kind `json:"kind,omitempty"` // of the failure, if something could not be read
 }
 
 func (c *cluster) buildReport() Report {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/logs/history"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
 	"github.com/pgrun/pgrun/internal/status/record"
@@ -91,7 +92,8 @@ func (s scene) build(t *testing.T) Report {
 	var peers []runner.Peer
 	for _, host := range []string{"db1", "db2"} {
 		if peers = append(peers, runner.Peer{Name: host, Groups: []string{"postgres"}}); host == s.down {
-			c.Event(runner.Event{Host: host, Failure: &runner.Failure{Kind: runner.KindUnreachable, Error: "timeout"}})
+			c.Event(runner.Event{Host: host, Failure: &runner.Failure{Problem: advice.Problem{Kind: advice.KindUnreachable,
+				What: advice.Say("timeout")}}})
 			continue
 		}
 		entries, boots := s.parseLog(t, host)

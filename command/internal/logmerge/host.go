@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/hostcmd/logstream"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/runner"
 )
 
 const (
@@ -28,7 +28,7 @@ type message struct {
 	host     *Host
 	entry    *hostlog.Entry
 	notice   string
-	failure  string // with a notice that entries are missing: runner.KindUnreachable or runner.KindFailed
+	failure  advice.Kind // with a notice that entries are missing: advice.KindUnreachable or advice.KindFailed
 	caughtUp bool
 }
 
@@ -61,10 +61,10 @@ func (h *hostReader) run(ctx context.Context) {
 }
 
 func (h *hostReader) reportLoss(ctx context.Context, err error) {
-	m := message{notice: "cannot read its logs: " + err.Error(), failure: runner.KindUnreachable}
-	if failure, is := errors.AsType[*runner.FailureError](err); is {
-		if m.failure = failure.Kind; failure.Hint != "" {
-			m.notice += "; " + failure.Hint
+	m := message{notice: "cannot read its logs: " + err.Error(), failure: advice.KindUnreachable}
+	if failure, is := errors.AsType[*advice.Problem](err); is {
+		if m.failure = failure.Kind; failure.IsHint {
+			m.notice += "; " + failure.Advice().String()
 		}
 	}
 	if h.Follow {
@@ -144,7 +144,7 @@ func (h *hostReader) passFrames(ctx context.Context, client *logstream.Client) e
 			h.newest = frame.Entry.Time
 			h.pass(ctx, message{entry: frame.Entry})
 		case frame.Problem != "":
-			h.pass(ctx, message{notice: frame.Problem, failure: runner.KindFailed})
+			h.pass(ctx, message{notice: frame.Problem, failure: advice.KindFailed})
 		case frame.CaughtUp && !h.Follow:
 			return nil
 		case frame.CaughtUp:

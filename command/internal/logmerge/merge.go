@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/command/internal/window"
 	"github.com/pgrun/pgrun/internal/hostcmd/logstream"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
@@ -33,7 +34,7 @@ type Options struct {
 const queueLength = 16
 
 // Run writes the hosts' logs. It returns the kinds of failures that it has reported, or the error of the output.
-func Run(ctx context.Context, hosts []Host, o Options, out *Output) (failures map[string]bool, err error) {
+func Run(ctx context.Context, hosts []Host, o Options, out *Output) (failures map[advice.Kind]bool, err error) {
 	var readers sync.WaitGroup
 	defer readers.Wait()
 	ctx, cancel := context.WithCancel(ctx)

@@ -15,11 +15,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/command/internal/window"
 	"github.com/pgrun/pgrun/internal/hostcmd/logstream"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/runner"
 )
 
 // The tests run in bubbles of synctest, whose clock starts at midnight of 2000-01-01.
@@ -79,7 +79,7 @@ func (m *machine) asHost(name string) Host {
 	open := host.Open
 	host.Open = func(ctx context.Context) (io.ReadWriteCloser, error) {
 		if m.isOff.Load() {
-			return nil, &runner.FailureError{Kind: runner.KindUnreachable, Err: errors.New("no route"), Hint: "start it"}
+			return nil, advice.KindUnreachable.Wrap(errors.New("no route")).Hint(advice.Say("start it"))
 		}
 		return open(ctx)
 	}

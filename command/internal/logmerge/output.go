@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/report"
@@ -31,14 +32,14 @@ type Output struct {
 	err       error // the first error of stdout
 
 	hasEntries bool
-	failures   map[string]bool
+	failures   map[advice.Kind]bool
 	incomplete []string // hosts
 }
 
 // NewOutput returns an output. In text, notices go to stderr.
 func NewOutput(stdout, stderr io.Writer, format Format) *Output {
 	return &Output{
-		format: format, stdout: bufio.NewWriterSize(stdout, 32<<10), stderr: stderr, failures: map[string]bool{},
+		format: format, stdout: bufio.NewWriterSize(stdout, 32<<10), stderr: stderr, failures: map[advice.Kind]bool{},
 	}
 }
 
@@ -59,8 +60,8 @@ type entryLine struct {
 
 type noticeLine struct {
 	origin
-	Why  string `json:"why"`
-	Kind string `json:"kind,omitempty"`
+	Why  string      `json:"why"`
+	Kind advice.Kind `json:"kind,omitempty"`
 }
 
 func (o *Output) write(m message) {

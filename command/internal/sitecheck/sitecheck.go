@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/runner"
@@ -37,19 +37,14 @@ func Explain(ctx context.Context, faults []runner.Event, check Check) {
 	result := runCheck(ctx, limit, check)
 	for _, i := range places {
 		e := &faults[i]
-		e.Finding.Text = e.Why
-		f := e.Finding.Split()
+		p := e.Problem()
 		text, hasMore := result.describe(*e)
-		cure := f.Advice
 		// The advice of a refusal is not repeated: it may be right only for a run that is limited to this host.
 		if hasMore {
-			cure = cure.Say("; ").Command("site.yml", "--check", "--diff", "-l", limit).Say(" shows what differs")
+			p = *p.Next("`pgrun site.yml --check --diff -l %s` shows what differs", limit)
 		}
-		if f.Detail != "" {
-			text = strings.TrimSuffix(f.Detail, ".") + ". " + text
-		}
-		e.Finding = f.Cure(f.What, cure).Explain("%s", text)
-		e.Why = e.Finding.Text
+		p.Why = advice.Join([]advice.Text{p.Why.TrimSuffix("."), advice.Say(text)}, ". ")
+		*e = e.With(p)
 	}
 }
 
@@ -68,10 +63,10 @@ func WouldWaitForEtcd(faults []runner.Event) bool {
 // isDown reports whether a host says that its own service is down, and knows no command that repairs it.
 func isDown(e runner.Event) bool {
 	f := e.Finding
-	hasCure := slices.ContainsFunc(f.Advice, func(p advice.Part) bool {
-		return p.Shell != "" || len(p.Args) > 0 && strings.HasSuffix(p.Args[0], ".yml")
+	hasCure := slices.ContainsFunc(f.Advice(), func(p advice.Part) bool {
+		return p.Host != "" || len(p.Args) > 0 && strings.HasSuffix(p.Args[0], ".yml")
 	})
-	return len(f.Advice) > 0 && (f.Code == fault.ServiceDown || f.Code == fault.StartFailed && !hasCure ||
+	return len(f.Steps) > 0 && (f.Code == fault.ServiceDown || f.Code == fault.StartFailed && !hasCure ||
 		f.Code == fault.MemberDown && f.Object == e.Host && f.Broken)
 }
 
@@ -130,7 +125,7 @@ func (o outcome) describe(down runner.Event) (text string, hasMore bool) {
 	switch {
 	case i >= 0:
 		failure := o.events[i].Failure
-		sentences = append(sentences, "The check of site.yml stops: "+cutLine(cmp.Or(failure.What, failure.Error))+".")
+		sentences = append(sentences, "The check of site.yml stops: "+cutLine(failure.What.String())+".")
 	case !o.isComplete:
 		sentences = append(sentences, "The comparison with the inventory did not finish in time.")
 	case len(sentences) == 0:
@@ -160,8 +155,8 @@ func (o outcome) listChanges(down runner.Event) []string {
 	return lists.Abridge(slices.Concat(own, others), maxChanges)
 }
 
-// cutLine returns the beginning of a message. Backticks would mark a command as advice.
+// cutLine returns the beginning of a message.
 func cutLine(text string) string {
-	line, _, _ := strings.Cut(strings.ReplaceAll(text, "`", "'"), "\n")
+	line, _, _ := strings.Cut(text, "\n")
 	return strings.TrimSuffix(fmt.Sprintf("%.300s", line), ".")
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -14,7 +14,7 @@ import (
 
 func newFault(host string, f runner.Finding) runner.Event {
 	f = f.Cure("it is down", advice.Run("site.yml"))
-	return runner.Event{Host: host, Role: "patroni", Why: f.Text, Finding: f}
+	return runner.Event{Host: host, Role: "patroni", Why: f.String(), Finding: f}
 }
 
 func TestOutcomeIsAddedToTheFault(t *testing.T) {
@@ -28,9 +28,10 @@ func TestOutcomeIsAddedToTheFault(t *testing.T) {
 	}{
 		"site.yml would update x": {event: step(modules.VerbUpdate)},
 		"Nothing else":            {event: step(modules.VerbStart)},
-		"stops: run 'rm'":         {event: runner.Event{Host: "db1", Failure: &runner.Failure{Error: "run `rm`"}}},
-		"needs the secrets":       {err: errors.New("gone")},
-		"did not finish":          {isLate: true},
+		"stops: run `rm`": {event: runner.Event{Host: "db1",
+			Failure: &runner.Failure{Problem: advice.Problem{What: advice.Say("run `rm`")}}}},
+		"needs the secrets": {err: errors.New("gone")},
+		"did not finish":    {isLate: true},
 	} {
 		ctx, cancel := context.WithCancel(t.Context())
 		faults := []runner.Event{newFault("db1", runner.Finding{Code: fault.ServiceDown})}

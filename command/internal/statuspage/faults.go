@@ -48,7 +48,7 @@ func (f Fault) Finding() runner.Finding { return f.reports[0].Finding }
 
 // FormatHeadline returns the hosts and what is wrong. It names no host twice.
 func (f Fault) FormatHeadline() string {
-	hosts, what := strings.Join(f.Hosts, ", "), cmp.Or(f.Finding().What, f.Text)
+	hosts, what := strings.Join(f.Hosts, ", "), f.reports[0].Problem().What.String()
 	if strings.HasPrefix(what, hosts+" ") {
 		return what
 	}

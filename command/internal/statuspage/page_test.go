@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/command/internal/auditreport"
 	"github.com/pgrun/pgrun/command/internal/historyreport"
-	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/logs/history"
 	"github.com/pgrun/pgrun/internal/status/audit"
@@ -250,7 +250,7 @@ func TestSilentClusterClaimsNothing(t *testing.T) {
 func TestOnlyAdviceIsShownAsACommand(t *testing.T) {
 	c := newCluster("orders")
 	f := runner.Finding{Code: "stuck", Query: "`a` " + markup}.Cure("the application `b` hangs", advice.Run("site.yml"))
-	c.Faults = []runner.Event{{Host: "db1", Why: f.Text, Finding: f}}
+	c.Faults = []runner.Event{{Host: "db1", Why: f.String(), Finding: f}}
 	var page strings.Builder
 	if err := (Page{Time: time.Unix(now, 0), Clusters: []*Cluster{c}}).Write(&page); err != nil {
 		t.Fatal(err)

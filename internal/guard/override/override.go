@@ -5,11 +5,11 @@
 package override
 
 import (
-	"errors"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -30,25 +30,25 @@ func (opt Option) IsGiven(o *runner.Observer) bool {
 
 // Risks collects what the checks of one action find. The zero value is empty.
 type Risks struct {
-	warnings []string
+	warnings []advice.Text
 	open     Error
 }
 
 // Add records a risk, unless it is nil. Its What is the finding, its Why is what the override loses, and its Steps
 // are the cure. The steps do not name the override: it is offered once, after all risks.
-func (r *Risks) Add(o *runner.Observer, opt Option, risk *runner.Refusal) {
+func (r *Risks) Add(o *runner.Observer, opt Option, risk *advice.Problem) {
 	if risk == nil {
 		return
 	}
 	if opt.IsGiven(o) {
-		r.warnings = append(r.warnings, "accepted by -e "+opt.Variable+"="+opt.Value+": "+describeRisk(risk))
+		r.warnings = append(r.warnings, advice.Format("accepted by -e %s=%s: %s", opt.Variable, opt.Value, risk.Describe()))
 		return
 	}
 	r.Refuse(o, opt.Variable, []string{opt.Value}, risk)
 }
 
 // Refuse records a risk that the run has not accepted, and that needs all the given values of a variable.
-func (r *Risks) Refuse(o *runner.Observer, variable string, values []string, risk *runner.Refusal) {
+func (r *Risks) Refuse(o *runner.Observer, variable string, values []string, risk *advice.Problem) {
 	r.open.risks = append(r.open.risks, risk)
 	// The offer repeats the values that are given, since another -e replaces the variable.
 	for _, value := range append(strings.Split(o.Given[variable], ","), values...) {
@@ -91,13 +91,9 @@ func (r *Risks) Preview(t *runner.Target) error {
 	return nil
 }
 
-func describeRisk(risk *runner.Refusal) string {
-	return (&runner.Refusal{What: risk.What, Why: risk.Why}).Error()
-}
-
 // Error is a refusal that its Options overrule.
 type Error struct {
-	risks   []*runner.Refusal
+	risks   []*advice.Problem
 	Options []Option
 }
 
@@ -119,27 +115,24 @@ func (e *Error) addOption(opt Option) {
 }
 
 // WithoutOffer returns the risks and their cures as one refusal.
-func (e *Error) WithoutOffer() *runner.Refusal {
+func (e *Error) WithoutOffer() *advice.Problem {
 	if len(e.risks) == 1 {
 		return e.risks[0]
 	}
-	var lines, cures []string
+	all := runner.Refusing("%s", advice.Join(lists.Map(e.risks, (*advice.Problem).Describe), "\n"))
 	for _, risk := range e.risks {
-		lines = append(lines, describeRisk(risk))
-		for _, step := range risk.Steps {
-			cures = lists.AppendNew(cures, step)
-		}
+		all = all.Advise(risk.Steps...)
 	}
-	return &runner.Refusal{What: errors.New(strings.Join(lines, "\n")), Steps: cures}
+	return all
 }
 
 func (e *Error) Error() string { return e.Unwrap().Error() }
 
 // Unwrap returns the refusal with its offer.
-func (e *Error) Unwrap() error { return e.WithoutOffer().Next("%s", Offer(e.Options)) }
+func (e *Error) Unwrap() error { return e.WithoutOffer().Advise(Offer(e.Options)) }
 
 // Offer returns the last step of a refusal, which names the options.
-func Offer(options []Option) string {
+func Offer(options []Option) advice.Text {
 	values := map[string][]string{}
 	for _, opt := range options {
 		values[opt.Variable] = lists.AppendNew(values[opt.Variable], opt.Value)
@@ -148,5 +141,5 @@ func Offer(options []Option) string {
 	for _, variable := range slices.Sorted(maps.Keys(values)) {
 		offer += " -e " + variable + "=" + strings.Join(values[variable], ",")
 	}
-	return offer
+	return advice.Say(offer)
 }

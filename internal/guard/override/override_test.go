@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -15,7 +16,7 @@ type warningRecorder struct {
 	warnings []string
 }
 
-func (w *warningRecorder) Warn(what string) { w.warnings = append(w.warnings, what) }
+func (w *warningRecorder) Warn(what advice.Text) { w.warnings = append(w.warnings, what.String()) }
 
 func findRisks(given string, check bool) (*override.Risks, *runner.Target, *warningRecorder) {
 	engine := &warningRecorder{}

@@ -75,8 +75,7 @@ func (a *archiver) checkVacant([]string) error {
 		if len(has.Backup) > 0 && archived != system {
 			return takenError(fmt.Sprintf("%[1]s has backups of another cluster under the name %[2]s "+
 				"(its system identifier is %[3]s, and this cluster's is %[4]s). "+
-				"To restore those backups into this cluster, run `pgrun restore.yml -e latest=true`; "+
-				"if nobody needs them, move the directories archive/%[2]s and backup/%[2]s out of the repository",
+				"If nobody needs them, move the directories archive/%[2]s and backup/%[2]s out of the repository",
 				name, a.Stanza, archived, system))
 		}
 	}

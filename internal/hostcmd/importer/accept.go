@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
@@ -19,7 +20,7 @@ func (t *task) isAccepted(name string) bool { return slices.Contains(t.Accepted,
 
 // requireAccepted refuses what an import cannot carry, unless the operator has accepted it by its name. The value of a
 // name is a detail, or "".
-func (t *task) requireAccepted(what string, found facts, fix string) {
+func (t *task) requireAccepted(what string, found facts, fix advice.Text) {
 	open := filter(found.listNames(), func(name string) bool { return !t.isAccepted(name) })
 	if len(open) == 0 {
 		return
@@ -27,8 +28,7 @@ func (t *task) requireAccepted(what string, found facts, fix string) {
 	shown := lists.Map(open, func(name string) string {
 		return strings.TrimSuffix(normalizeNames(name)+" ("+found[name]+")", " ()")
 	})
-	t.reply.Obstacles = lists.AppendNew(t.reply.Obstacles,
-		Obstacle{What: what + ": " + joinNames(shown), Fix: fix, Accept: lists.Join(open, ",", formatAccepted)})
+	t.addObstacle(Obstacle{What: what + ": " + joinNames(shown), Fix: fix, Accept: lists.Join(open, ",", formatAccepted)})
 }
 
 // withoutDetails prepares names for requireAccepted.

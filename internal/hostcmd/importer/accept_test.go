@@ -1,16 +1,19 @@
 package importer
 
 import (
+	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/pgrun/pgrun/advice"
 )
 
 func TestOnlyWhatIsNamedIsAccepted(t *testing.T) {
 	work := &task{Request: Request{Accepted: []string{"s.old", "s.Price_list"}}}
-	work.requireAccepted("accepted", facts{"s.old": "", `s."Price ""list"""`: ""}, "")
-	work.requireAccepted("open", facts{"s.old": "", "s.older": "why", "s.a,b; rm": ""}, "fix")
-	want := Obstacle{What: "open: s.a,b; rm, s.older (why)", Fix: "fix", Accept: "s.a_b_rm,s.older"}
-	if got := work.reply.Obstacles; len(got) != 1 || got[0] != want {
+	work.requireAccepted("accepted", facts{"s.old": "", `s."Price ""list"""`: ""}, nil)
+	work.requireAccepted("open", facts{"s.old": "", "s.older": "why", "s.a,b; rm": ""}, advice.Say("fix"))
+	want := Obstacle{What: "open: s.a,b; rm, s.older (why)", Fix: advice.Say("fix"), Accept: "s.a_b_rm,s.older"}
+	if got := work.reply.Obstacles; len(got) != 1 || !reflect.DeepEqual(got[0], want) {
 		t.Errorf("got %+v", got)
 	}
 }

@@ -3,6 +3,8 @@ package importer
 import (
 	"context"
 	"strings"
+
+	"github.com/pgrun/pgrun/advice"
 )
 
 // A dump has nothing of what a superuser has changed in the objects of PostgreSQL or of an extension, apart from some
@@ -145,7 +147,8 @@ func (l *link) copyBuiltIns(ctx context.Context) error {
 		names[name] = ""
 	}
 	l.requireAccepted("somebody has changed or added these objects of PostgreSQL or its extensions in "+l.database+
-		", which pgrun cannot copy", names, "make an object of an extension an ordinary one, with ALTER EXTENSION ... DROP "+
-		"on the source; repeat another change on the new leader after the copy")
+		", which pgrun cannot copy", names, advice.Say("make an object of an extension an ordinary one, with ALTER "+
+		"EXTENSION ... DROP "+
+		"on the source; repeat another change on the new leader after the copy"))
 	return err
 }

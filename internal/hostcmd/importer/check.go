@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
 )
 
@@ -51,7 +52,8 @@ func (t *task) checkNewDatabases(ctx context.Context) error {
 		return isUsed
 	})
 	t.refuseNamed("databases", "the import does not have these databases of "+sender.name, fresh,
-		"move them with pg_dump; or, before a switchover, run `pgrun import-undo.yml`; then begin again with -e from")
+		advice.Format("move them with pg_dump; or, before a switchover, run `pgrun import-undo.yml`; then begin again "+
+			"with -e from"))
 	return nil
 }
 
@@ -94,8 +96,8 @@ func (l *link) checkWriters(ctx context.Context) error {
 		return err
 	}
 	l.refuseNamed("", "subscriptions would go on writing to "+l.database+" on "+l.from.name, enabled,
-		"run ALTER SUBSCRIPTION ... DISABLE there; afterwards create them on "+l.to.name+
-			", with their slot_name, create_slot = false and copy_data = false")
+		advice.Say("run ALTER SUBSCRIPTION ... DISABLE there; afterwards create them on "+l.to.name+
+			", with their slot_name, create_slot = false and copy_data = false"))
 	return l.refusePrepared(ctx, "5 s")
 }
 
@@ -158,10 +160,10 @@ func (t *task) checkRollback(ctx context.Context) error {
 	const none = "there is no rollback that keeps the new rows: "
 	for _, lack := range here.listPublisherLacks(len(t.links)) {
 		t.refuseUnless(IgnoreRollback, none+"the new cluster "+lack,
-			"set it in postgres.parameters, and run `pgrun site.yml`")
+			advice.Format("set it in postgres.parameters, and run `pgrun site.yml`"))
 	}
 	for _, lack := range t.listRollbackLacks(there) {
-		t.refuseUnless(IgnoreRollback, none+"the source "+lack, "set it on the source, which needs a restart")
+		t.refuseUnless(IgnoreRollback, none+"the source "+lack, advice.Say("set it on the source, which needs a restart"))
 	}
 	if err := t.forAll((*link).checkRollbackRights)(ctx); err != nil {
 		return err
@@ -175,7 +177,7 @@ func (t *task) checkRollback(ctx context.Context) error {
 		t.refuseSubscribing(findRejection(err).Message)
 	case err != nil:
 		t.refuseUnless(IgnoreRollback, none+err.Error(),
-			"let the source reach the members: add its address to cluster.networks, and run `pgrun site.yml`")
+			advice.Format("let the source reach the members: add its address to cluster.networks, and run `pgrun site.yml`"))
 	}
 	return nil
 }

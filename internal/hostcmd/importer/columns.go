@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
 )
 
@@ -93,5 +94,5 @@ func (l *link) requireColumnOrder(refused []table) {
 	}))
 	l.requireAccepted("tables of "+l.database+" have their columns in another order in the new cluster, which changes "+
 		"SELECT * and an INSERT without column names", withoutDetails(subtract(reordered, listNames(refused))),
-		"run `pgrun import-undo.yml`, and import again")
+		advice.Format("run `pgrun import-undo.yml`, and import again"))
 }

@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"reflect"
 	"slices"
 	"syscall"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
@@ -88,7 +90,7 @@ type Request struct {
 // Obstacle is a reason to refuse.
 type Obstacle struct {
 	What   string
-	Fix    string `json:"Cure"`
+	Fix    advice.Text
 	Ignore string // the value of -e ignore that accepts it; "" if none does
 	Accept string // or those of -e accept, with commas
 }
@@ -239,16 +241,20 @@ func (t *task) forAll(steps ...func(*link, context.Context) error) step {
 	}
 }
 
-func (t *task) refuse(what, fix string) { t.refuseUnless("", what, fix) }
+func (t *task) refuse(what string, fix advice.Text) { t.refuseUnless("", what, fix) }
 
-func (t *task) refuseUnless(ignore, what, fix string) {
-	if o := (Obstacle{What: what, Fix: fix, Ignore: ignore}); !slices.Contains(t.reply.Obstacles, o) {
+func (t *task) refuseUnless(ignore, what string, fix advice.Text) {
+	t.addObstacle(Obstacle{What: what, Fix: fix, Ignore: ignore})
+}
+
+func (t *task) addObstacle(o Obstacle) {
+	if !slices.ContainsFunc(t.reply.Obstacles, func(known Obstacle) bool { return reflect.DeepEqual(known, o) }) {
 		t.reply.Obstacles = append(t.reply.Obstacles, o)
 	}
 }
 
 // refuseNamed refuses if there are names.
-func (t *task) refuseNamed(ignore, what string, names []string, fix string) {
+func (t *task) refuseNamed(ignore, what string, names []string, fix advice.Text) {
 	if len(names) > 0 {
 		t.refuseUnless(ignore, what+": "+joinNames(names), fix)
 	}

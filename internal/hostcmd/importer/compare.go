@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/gauge"
@@ -197,14 +198,14 @@ func (l *link) compareSchemas(ctx context.Context) error {
 	return nil
 }
 
-func (l *link) adviseSchemaChange() string {
+func (l *link) adviseSchemaChange() advice.Text {
 	const onlyDDL = ". Do not repeat a migration's INSERT, UPDATE or DELETE, since those are replicated. If an " +
 		"event trigger writes rows, first run SET session_replication_role = replica"
 	if l.name == Reverse {
-		return "make the same change on the source, as " + l.Source.User +
-			" after SET default_transaction_read_only = off, and run this again" + onlyDDL
+		return advice.Say("make the same change on the source, as " + l.Source.User +
+			" after SET default_transaction_read_only = off, and run this again" + onlyDDL)
 	}
-	return fmt.Sprintf("make the same change on the new leader, with the same owner"+onlyDDL+
+	return advice.Format("make the same change on the new leader, with the same owner"+onlyDDL+
 		"; pass each statement to `sudo -u postgres psql -p %s -d %s "+
 		"-c 'SET default_transaction_read_only = off; SET client_encoding = UTF8' -c 'STATEMENT'`; "+
 		"then run `pgrun import.yml`", l.Local.Ports[0],

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
 )
@@ -81,9 +82,9 @@ func (t *task) checkExclusions(ctx context.Context) error {
 			return err
 		}
 		l.requireAccepted("the vendor's extensions of "+l.database+" have rows, which would stay behind", filled,
-			"export those that you need")
+			advice.Say("export those that you need"))
 	}
-	t.refuseNamed("", "no imported database has these schemas", schemas, "correct -e exclude_schemas")
-	t.refuseNamed("", "no imported database has these extensions", extensions, "correct -e exclude_extensions")
+	t.refuseNamed("", "no imported database has these schemas", schemas, advice.Say("correct -e exclude_schemas"))
+	t.refuseNamed("", "no imported database has these extensions", extensions, advice.Say("correct -e exclude_extensions"))
 	return nil
 }

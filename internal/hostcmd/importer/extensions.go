@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
@@ -91,9 +92,10 @@ func (l *link) matchExtensionTables(ctx context.Context) error {
 	l.unreplicated = kept
 	l.requireReadable(unreadable)
 	l.requireAccepted("extensions of "+l.database+" keep rows in tables that they do not have on "+l.to.name+
-		", so those rows would stay behind", missing, "if a table was added to its extension, make it an ordinary one "+
+		", so those rows would stay behind", missing, advice.Say("if a table was added to its extension, make it an "+
+		"ordinary one "+
 		"with ALTER EXTENSION ... DROP TABLE; otherwise bring the extension to the same version with ALTER EXTENSION "+
-		"... UPDATE")
+		"... UPDATE"))
 	return nil
 }
 
@@ -121,8 +123,9 @@ func (l *link) widenConditions(ctx context.Context, sent, received table) (_ tab
 func (l *link) requireReadable(unreadable facts) {
 	user := quote.Identifier(l.Source.User)
 	l.requireAccepted(user+" cannot read these tables and sequences of extensions in "+l.database+", so their data "+
-		"would stay behind", unreadable, "on the source: GRANT pg_read_all_data TO "+user+"; or grant it SELECT on them, "+
-		"and USAGE on their schemas")
+		"would stay behind", unreadable, advice.Say("on the source: GRANT pg_read_all_data TO "+user+"; or grant it "+
+		"SELECT on them, "+
+		"and USAGE on their schemas"))
 }
 
 func adviseOnExtension(name string) string {

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
 )
 
@@ -63,8 +64,9 @@ func (l *link) refuseUnfenced(ctx context.Context) error {
 		names = append(names, name+" ("+how+")")
 	}
 	l.refuseNamed(IgnoreWrites, "somebody has written to "+l.database+" on "+l.from.name+" after pgrun closed it, and "+
-		l.to.name+" may lack those changes", names, "stop that writer, which is probably a superuser or a background "+
-		"worker, and repeat its changes on "+l.to.name)
+		l.to.name+" may lack those changes", names, advice.Say("stop that writer, which is probably a superuser or a "+
+		"background "+
+		"worker, and repeat its changes on "+l.to.name))
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
@@ -150,10 +151,10 @@ func (l *link) checkFunctions(ctx context.Context) error {
 		}
 	}
 	l.requireAccepted("functions of "+l.database+" fail in the new cluster, or may give other results", changed,
-		"change them on the source so that they work on both sides; a new keyword needs double quotes, and a "+
-			"function with a built-in's name needs another, or its schema in each call")
+		advice.Say("change them on the source so that they work on both sides; a new keyword needs double quotes, and a "+
+			"function with a built-in's name needs another, or its schema in each call"))
 	l.requireAccepted("functions of "+l.database+" read transaction IDs or WAL locations, which start again in the new "+
-		"cluster", counting, adviceOnPositions)
+		"cluster", counting, advice.Say(adviceOnPositions))
 	return l.checkRenamedRoles(ctx, words.renamed)
 }
 
@@ -189,7 +190,8 @@ FROM pg_catalog.pg_policies, pg_catalog.unnest(`+literals(renamed)+`) who
 WHERE pg_catalog.strpos(pg_catalog.concat(qual, with_check), pg_catalog.quote_literal(who)) OPERATOR(pg_catalog.>) 0
   AND pg_catalog.to_regnamespace(pg_catalog.quote_ident(schemaname)) `+isImported)
 	l.requireAccepted("objects of "+l.database+" depend on the name of a role that the new cluster renames", found,
-		"on the source, name such a schema in the role's search_path with ALTER ROLE ... SET search_path, and let such "+
-			"a policy accept both names")
+		advice.Say("on the source, name such a schema in the role's search_path with ALTER ROLE ... SET search_path, and "+
+			"let such "+
+			"a policy accept both names"))
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
 )
 
@@ -97,8 +98,8 @@ func (l *link) requireQuiet(ctx context.Context) error {
 func (l *link) refuseClients(clients []client) {
 	l.refuseNamed("", "roles whose connections cannot be blocked are connected to "+l.database+" on "+l.from.name,
 		listClientRoles(filter(clients, func(c client) bool { return !c.IsPassing })),
-		"close those sessions; an application must not log in as a superuser, or with the privileges of "+
-			l.from.server.User)
+		advice.Say("close those sessions; an application must not log in as a superuser, or with the privileges of "+
+			l.from.server.User))
 }
 
 func (l *link) refusePrepared(ctx context.Context, age string) error {
@@ -106,7 +107,7 @@ func (l *link) refusePrepared(ctx context.Context, age string) error {
   WHERE database OPERATOR(pg_catalog.=) pg_catalog.current_database()
     AND pg_catalog.now() OPERATOR(pg_catalog.-) prepared OPERATOR(pg_catalog.>) `+literal(age))
 	l.refuseNamed("", l.database+" has prepared transactions on "+l.from.name, prepared,
-		"end them with COMMIT PREPARED or ROLLBACK PREPARED")
+		advice.Say("end them with COMMIT PREPARED or ROLLBACK PREPARED"))
 	return err
 }
 
@@ -202,7 +203,7 @@ func (t *task) resumeReplication(ctx context.Context) error {
 		return err
 	}
 	if !isBlocked || t.IgnoresSource {
-		t.refuse("the switchover can no longer be aborted", "run import-switchover.yml again")
+		t.refuse("the switchover can no longer be aborted", advice.Say("run import-switchover.yml again"))
 		return errObstructed
 	}
 	if t.HasRollback {

@@ -2,10 +2,12 @@ package importer
 
 import (
 	"context"
+	"encoding/json"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
 )
@@ -142,4 +144,16 @@ func (c *rightsComparison) listUnrecorded() (list []string) {
 		}
 	}
 	return list
+}
+
+// UnmarshalJSON also reads the reply of a copy that 0.7.0 has started, whose advice is a string.
+func (o *Obstacle) UnmarshalJSON(text []byte) error {
+	type fields Obstacle
+	stored := struct {
+		*fields
+		Cure string
+	}{fields: (*fields)(o)}
+	err := json.Unmarshal(text, &stored)
+	o.Fix = o.Fix.Or(advice.Say(stored.Cure))
+	return err
 }

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
@@ -134,7 +135,8 @@ func (l *link) refuseMismatches(all []Mismatch) {
 		if m.Fix == "" {
 			fix = "run this again with -e recopy=true, which empties such tables on " + l.to.name + " and copies them again"
 		}
-		l.refuse("a table of "+l.database+" has other rows on "+l.to.name+" than on "+l.from.name+": "+m.String(), fix)
+		l.refuse("a table of "+l.database+" has other rows on "+l.to.name+" than on "+l.from.name+": "+m.String(),
+			advice.Say(fix))
 	}
 	if len(all) > maxNames {
 		l.warn(fmt.Sprintf("%d more tables of %s differ", len(all)-maxNames, l.database))

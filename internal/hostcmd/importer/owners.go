@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
@@ -79,19 +80,21 @@ func (l *link) adviseOwners(owners []missingOwner, vendors []string) {
 		case isGroup, o.IsSuperuser, o.IsGrantable && !o.UsesIAM:
 			grantable = append(grantable, o.Quoted)
 		default:
-			l.refuse(what+": "+o.Quoted, o.adviseSharing(user, l.database))
+			l.refuse(what+": "+o.Quoted, advice.Say(o.adviseSharing(user, l.database)))
 		}
 	}
 	const others = "choose other databases with -e databases"
-	l.refuseNamed("", what, grantable, "on the source: GRANT "+joinNames(grantable)+" TO "+user+", which lets it act as "+
-		"they do, also as a superuser; or change the owners; or "+others)
+	l.refuseNamed("", what, grantable, advice.Say("on the source: GRANT "+joinNames(grantable)+" TO "+user+", which "+
+		"lets it act as "+
+		"they do, also as a superuser; or change the owners; or "+others))
 	fix := others
 	if len(schemas) > 0 && !slices.Contains(schemas, "public") {
 		schemas = slices.Compact(slices.Sorted(slices.Values(append(schemas, l.Excluded.Schemas...))))
 		fix = "if the applications need nothing in those schemas, begin the import with -e " +
 			quote.ShellIfNeeded("exclude_schemas="+strings.Join(schemas, ",")) + "; or " + others
 	}
-	l.refuseNamed("", l.database+" has objects of the service's own roles, which no customer can publish", services, fix)
+	l.refuseNamed("", l.database+" has objects of the service's own roles, which no customer can publish", services,
+		advice.Say(fix))
 }
 
 // adviseSharing gives each owner a role of its own, so that no other role gains a privilege.

@@ -3,6 +3,8 @@ package importer
 import (
 	"strings"
 	"testing"
+
+	"github.com/pgrun/pgrun/advice"
 )
 
 func TestAdviceForOwnersCanBeFollowed(t *testing.T) {
@@ -19,7 +21,7 @@ func TestAdviceForOwnersCanBeFollowed(t *testing.T) {
 		l := &link{task: &task{}, database: "shop"}
 		owner.Quoted, owner.Shared = owner.Name, owner.Name+"_tables"
 		l.adviseOwners([]missingOwner{owner}, []string{"cloud_admin", "cloudsqlsuperuser"})
-		if got := l.reply.Obstacles; len(got) != 1 || !strings.Contains("^"+got[0].Fix, want) {
+		if got := l.reply.Obstacles; len(got) != 1 || !strings.Contains(advice.Format("^%s", got[0].Fix).String(), want) {
 			t.Errorf("got %v, want %s", got, want)
 		}
 	}

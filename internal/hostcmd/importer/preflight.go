@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/pg/pguri"
@@ -90,8 +91,9 @@ func (t *task) listRollbackLacks(source server) []string {
 func (t *task) runPreflight(ctx context.Context) error {
 	source := t.keep(t.describeSource(""))
 	if err := source.connect(ctx); err != nil {
-		t.refuse(err.Error(), cmp.Or(pguri.AdviseOnSecurity(err), "let every member connect to the source's primary as "+
-			t.Source.User+", with that role's password in the inventory, and not through a pooler")+ExplainIAM(err))
+		t.refuse(err.Error(), advice.Say(cmp.Or(pguri.AdviseOnSecurity(err),
+			"let every member connect to the source's primary as "+
+				t.Source.User+", with that role's password in the inventory, and not through a pooler")+ExplainIAM(err)))
 		return errObstructed
 	}
 	there, err := source.readServer(ctx)
@@ -100,7 +102,7 @@ func (t *task) runPreflight(ctx context.Context) error {
 	}
 	if there.Major < oldestSource || there.Major > t.Major {
 		t.refuse(fmt.Sprintf("the source has PostgreSQL %d, and this cluster can import %d to %d", there.Major,
-			oldestSource, t.Major), "upgrade the older one")
+			oldestSource, t.Major), advice.Say("upgrade the older one"))
 		return errObstructed
 	}
 	t.reply.HasPatroni = there.HasPatroni
@@ -133,7 +135,7 @@ func (t *task) chooseDatabases(ctx context.Context, source *session) error {
 		return err
 	}
 	unknown := subtract(t.Databases, all)
-	t.refuseNamed("", "the source lacks these databases", unknown, "choose -e databases from "+joinNames(all))
+	t.refuseNamed("", "the source lacks these databases", unknown, advice.Say("choose -e databases from "+joinNames(all)))
 	chosen := intersect(all, t.Databases)
 	if len(t.Databases) == 0 {
 		chosen = filter(all, func(name string) bool {
@@ -154,13 +156,14 @@ func (t *task) chooseDatabases(ctx context.Context, source *session) error {
 		l := t.newLink(name)
 		switch isUsed, err := l.source.hasUserContent(ctx); {
 		case err != nil:
-			t.refuse("database "+name+": "+err.Error(), "let "+t.Source.User+" connect, or choose others with -e databases")
+			t.refuse("database "+name+": "+err.Error(), advice.Say("let "+t.Source.User+" connect, or choose others with -e "+
+				"databases"))
 		case name != "postgres" || isUsed:
 			t.links = append(t.links, l)
 		}
 	}
 	if len(t.links)+len(t.reply.Obstacles) == 0 {
-		t.refuse("the source has no database to import", "check the address in -e from")
+		t.refuse("the source has no database to import", advice.Say("check the address in -e from"))
 	}
 	return nil
 }
@@ -180,7 +183,8 @@ func (t *task) checkTemplates(ctx context.Context, source *session) error {
 		s.close(ctx) // a session would hold up CREATE DATABASE
 	}
 	t.requireAccepted("template databases have tables or functions, which would stay behind", used,
-		"to import one, run ALTER DATABASE ... IS_TEMPLATE false on the source; or choose the databases with -e databases")
+		advice.Say("to import one, run ALTER DATABASE ... IS_TEMPLATE false on the source; or choose the databases with "+
+			"-e databases"))
 	return err
 }
 
@@ -206,33 +210,34 @@ func (t *task) checkServers(ctx context.Context, there server) error {
 	streams := max(len(t.links)+1, min(workers, len(t.links)*(1+copies)))
 	t.checkRestartSettings(there, streams)
 	t.refuseNamed("", "the new cluster's settings are too low", here.listSubscriberLacks(streams),
-		"change postgres.parameters"+inventory)
+		advice.Format("change postgres.parameters"+inventory))
 	t.warnNamed("for a rollback, change postgres.parameters before the switchover", here.listPublisherLacks(len(t.links)))
 	t.refuseNamed("", user+" could not see or end the application's sessions without these roles", there.Lacks,
-		"on the source: GRANT "+joinNames(there.Lacks)+" TO "+user)
+		advice.Say("on the source: GRANT "+joinNames(there.Lacks)+" TO "+user))
 	t.tryReplication(ctx)
 	var size int64
 	for _, d := range t.reply.Databases {
 		size += d.Bytes
 		t.refuseNamed("", "the new cluster lacks tablespaces of "+d.Name, subtract(d.Tablespaces, here.Tablespaces),
-			"add them to postgres.tablespaces"+inventory)
+			advice.Format("add them to postgres.tablespaces"+inventory))
 		if d.HasCron && here.Settings["cron.database_name"] != d.Name {
 			t.refuse(d.Name+" has pg_cron, which the new cluster does not load for it",
-				"add pg_cron to shared_preload_libraries, set cron.database_name to "+d.Name+inventory)
+				advice.Format("add pg_cron to shared_preload_libraries, set cron.database_name to %s%s", d.Name,
+					advice.Format(inventory)))
 		}
 	}
 	if limit := there.Settings["max_slot_wal_keep_size"]; limit == "" || limit == "-1" {
 		t.warn("the source has no max_slot_wal_keep_size, so a copy that stalls can fill its disk")
 	}
 	t.requireAccepted("the source has other values of settings that change what queries return",
-		compareSettings(there, here), "set them in postgres.parameters"+inventory)
+		compareSettings(there, here), advice.Format("set them in postgres.parameters"+inventory))
 	var disk syscall.Statfs_t
 	if err := syscall.Statfs(here.Settings["data_directory"], &disk); err != nil {
 		return err
 	}
 	if free := int64(disk.Bavail) * int64(disk.Bsize); free < size && len(t.Replaces) == 0 {
 		t.refuseUnless("disk", "the databases have "+gauge.Bytes.Format(size)+", and the new leader's data disk has "+
-			gauge.Bytes.Format(free)+" free", "enlarge the disks; a copy has no bloat, and may be smaller")
+			gauge.Bytes.Format(free)+" free", advice.Say("enlarge the disks; a copy has no bloat, and may be smaller"))
 	}
 	return nil
 }
@@ -253,7 +258,8 @@ func (t *task) checkRestartSettings(there server, streams int) {
 	}
 	what := "the source needs a restart, with these settings:\n  it " + strings.Join(lacks, "\n  it ")
 	if isRefused {
-		t.refuse(what, "change all of them, and restart the source; on RDS, wal_level follows rds.logical_replication")
+		t.refuse(what, advice.Say("change all of them, and restart the source; on RDS, wal_level follows "+
+			"rds.logical_replication"))
 	} else if len(lacks) > 0 {
 		t.warn(strings.Replace(strings.ReplaceAll(what, "\n  ", "; "), ":;", ":", 1))
 	}
@@ -286,7 +292,8 @@ func (t *task) tryReplication(ctx context.Context) {
 	s.keywords = "replication=database"
 	if err := s.connect(ctx); err != nil {
 		user := quote.Identifier(t.Source.User)
-		t.refuse(err.Error(), "on the source: ALTER ROLE "+user+" REPLICATION; on RDS: GRANT rds_replication TO "+user)
+		t.refuse(err.Error(), advice.Say("on the source: ALTER ROLE "+user+" REPLICATION; on RDS: GRANT rds_replication "+
+			"TO "+user))
 	}
 }
 
@@ -310,7 +317,7 @@ func (t *task) refuseUsedCluster(ctx context.Context) error {
 		s.close(ctx)
 		// After a rollback, the cluster has been closed since a preflight check found it empty.
 		if !mayDelete(content, isBlocked && len(t.Replaces) > 0) {
-			t.refuseNamed("", name+" is not empty in this cluster", content, "import into a new cluster")
+			t.refuseNamed("", name+" is not empty in this cluster", content, advice.Say("import into a new cluster"))
 		} else if isBlocked && !slices.ContainsFunc(t.links, func(l *link) bool { return l.database == name }) {
 			t.warn(name + " is the copy of an earlier import, and stays closed to clients: drop it on the new leader")
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
@@ -99,20 +100,21 @@ func (l *link) checkObjects(ctx context.Context) error {
 	user, of := quote.Identifier(l.Source.User), " of "+l.database
 	l.refuseNamed("", "extensions"+of+" keep their rows in ways that logical replication does not copy",
 		intersect(extensions, []string{"timescaledb", "citus"}),
-		"move that database with the extension's own tools, and choose the others with -e databases")
+		advice.Say("move that database with the extension's own tools, and choose the others with -e databases"))
 	lacksOwners, err := l.refuseOwners(ctx)
 	if err != nil {
 		return err
 	}
 	l.refuseNamed("", user+" cannot read these tables and sequences"+of, found.Unreadable,
-		"on the source, grant it SELECT on them and USAGE on their schemas, or pg_read_all_data")
+		advice.Say("on the source, grant it SELECT on them and USAGE on their schemas, or pg_read_all_data"))
 	l.refuseNamed("mappings", "user mappings"+of+" would lose their options, which "+user+" cannot read", found.Mappings,
-		"import as a superuser; or set them in the new cluster after the switchover, with ALTER USER MAPPING")
+		advice.Say("import as a superuser; or set them in the new cluster after the switchover, with ALTER USER MAPPING"))
 	l.warnNamed("invalid indexes"+of+" are left out", found.Invalid)
 	if len(found.Leftovers) > 0 {
-		l.refuse("another import uses "+l.database+" on the source", "end it with import-undo.yml on its cluster; if "+
-			"that is gone, allow connections again (docs/import.md#the-switchover), drop any subscription "+Reverse+
-			", and run in that database: "+strings.Join(found.Leftovers, "; "))
+		l.refuse("another import uses "+l.database+" on the source",
+			advice.Say("end it with import-undo.yml on its cluster; if "+
+				"that is gone, allow connections again (docs/import.md#the-switchover), drop any subscription "+Reverse+
+				", and run in that database: "+strings.Join(found.Leftovers, "; ")))
 	}
 	cron, err := l.source.readCronAccess(ctx)
 	if err != nil {
@@ -120,7 +122,7 @@ func (l *link) checkObjects(ctx context.Context) error {
 	}
 	if cron.Exists && !cron.SeesAll && !l.Excluded.HasExtension("pg_cron") {
 		l.refuseUnless("jobs", "pg_cron's jobs would be left out, since "+user+" cannot see all of cron.job",
-			"on the source, in "+l.database+": GRANT USAGE ON SCHEMA cron TO "+user+"; ALTER ROLE "+user+" BYPASSRLS")
+			advice.Say("on the source, in "+l.database+": GRANT USAGE ON SCHEMA cron TO "+user+"; ALTER ROLE "+user+" BYPASSRLS"))
 	}
 	if err := l.refusePrepared(ctx, "1 min"); err != nil {
 		return err
@@ -145,7 +147,7 @@ func (l *link) checkObjects(ctx context.Context) error {
 func (l *link) checkSourceSchema(ctx context.Context) error {
 	schema, err := l.dumpSchema(ctx, l.source)
 	if err != nil {
-		l.refuse("the schema of "+l.database+" cannot be dumped: "+err.Error(), "repair that on the source")
+		l.refuse("the schema of "+l.database+" cannot be dumped: "+err.Error(), advice.Say("repair that on the source"))
 		return nil
 	}
 	l.sourceSchema = &schema
@@ -154,7 +156,7 @@ func (l *link) checkSourceSchema(ctx context.Context) error {
 		listNames(filter(slices.Concat(l.replicated, l.unreplicated), func(t table) bool {
 			_, isDumped := dumped["TABLE"+t.OID]
 			return !isDumped && t.Extension == ""
-		})), "on the source, move them with ALTER TABLE ... SET SCHEMA")
+		})), advice.Say("on the source, move them with ALTER TABLE ... SET SCHEMA"))
 	triggers, _ := schema.Objects.Partition(func(e dump.Entry) bool { return e.Type == "EVENT TRIGGER" })
 	if len(triggers) > 0 {
 		l.note(l.database + ": these are copied with a superuser as their owner: " + joinNames(listObjects(triggers)))
@@ -184,15 +186,16 @@ func (l *link) checkProperties(ctx context.Context) error {
 	}
 	if isBlocked {
 		l.refuse("an import has blocked connections to "+l.database+" on the source, so it is stale",
-			"import from the server that took over")
+			advice.Say("import from the server that took over"))
 	}
 	publications, err := l.source.queryList(ctx, "SELECT pubname FROM pg_catalog.pg_publication WHERE puballtables")
 	if err != nil {
 		return err
 	}
 	l.refuseNamed("publications", "publications FOR ALL TABLES of "+l.database+" would send pgrun's tables too, which "+
-		"stops a subscriber that lacks them", publications, "create them on each subscriber, and confirm that with "+
-		"-e ignore=publications: "+strings.ReplaceAll(createTables, "\n", " "))
+		"stops a subscriber that lacks them", publications, advice.Say("create them on each subscriber, and confirm that "+
+		"with "+
+		"-e ignore=publications: "+strings.ReplaceAll(createTables, "\n", " ")))
 	functions, err := l.source.queryList(ctx, selectUnpinned)
 	if err != nil {
 		return err
@@ -209,7 +212,8 @@ func (l *link) checkProperties(ctx context.Context) error {
 	})
 	if err == nil && normalizeLocale(there) != normalizeLocale(here) {
 		l.requireAccepted("this database keeps the new cluster's encoding and locale, so it may sort text otherwise",
-			facts{"postgres": here + ", not " + there}, "build the new cluster with the source's encoding and locale")
+			facts{"postgres": here + ", not " + there}, advice.Say("build the new cluster with the source's encoding and "+
+				"locale"))
 	}
 	return err
 }

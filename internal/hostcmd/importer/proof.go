@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/gauge"
 )
@@ -224,10 +225,10 @@ func (l *link) requireUnchanged(ctx context.Context) error {
 	}
 	if known["fingerprint"] != fingerprint {
 		l.refuse("the schema of "+l.database+" has changed during this run, or a side has had a failover",
-			"run this again, which names any difference")
+			advice.Say("run this again, which names any difference"))
 	} else if known["epoch"] != epoch && !l.IgnoresChecksums {
 		l.refuse("somebody has written to "+l.database+" on "+l.to.name+" during this run",
-			"run this again, which verifies all tables")
+			advice.Say("run this again, which verifies all tables"))
 	}
 	return nil
 }

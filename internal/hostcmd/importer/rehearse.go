@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
@@ -40,7 +41,7 @@ func (l *link) rehearseDatabase(ctx context.Context) error {
 	err := l.createDatabase(ctx, l.sourceSchema.Database)
 	if rejection := findRejection(err); rejection != nil {
 		l.refuse("the database "+l.database+" cannot be created: "+describeRejection(rejection),
-			"provide what it needs on the new hosts, or choose other databases with -e databases")
+			advice.Say("provide what it needs on the new hosts, or choose other databases with -e databases"))
 		return nil
 	}
 	if err != nil {
@@ -74,8 +75,9 @@ func (l *link) tryPublishing(ctx context.Context) error {
 		return err
 	}
 	l.refuse("the source rejects the import's schema or publication in "+l.database+": "+describeRejection(rejection),
-		adviseOnRejection(rejection, "on the source, grant "+l.Source.User+" what it lacks; or, if the function belongs "+
-			"to an event trigger, run ALTER EVENT TRIGGER ... DISABLE until the import ends"))
+		adviseOnRejection(rejection, advice.Say("on the source, grant "+l.Source.User+" what it lacks; or, if the "+
+			"function belongs "+
+			"to an event trigger, run ALTER EVENT TRIGGER ... DISABLE until the import ends")))
 	return nil
 }
 
@@ -134,12 +136,13 @@ func (l *link) refuseRows(t table, err *pgconn.PgError) {
 	const fix = "change the rows or the table on the source"
 	switch {
 	case t.Extension != "":
-		l.refuse(what, adviseOnExtension(t.Extension))
+		l.refuse(what, advice.Say(adviseOnExtension(t.Extension)))
 	case dependsOnData(err):
-		l.refuseUnless(IgnoreSamples, what, fix+". A CHECK constraint that reads other tables, or that old rows violate, "+
-			"does not hold up the copy if you drop it and add it again as NOT VALID")
+		l.refuseUnless(IgnoreSamples, what, advice.Say(fix+". A CHECK constraint that reads other tables, or that old "+
+			"rows violate, "+
+			"does not hold up the copy if you drop it and add it again as NOT VALID"))
 	default:
-		l.refuse(what, adviseOnRejection(err, fix))
+		l.refuse(what, adviseOnRejection(err, advice.Say(fix)))
 	}
 }
 
@@ -206,13 +209,14 @@ func (t table) formatColumnSums() string {
 func (l *link) refuseColumns(ctx context.Context, t table, different []string) error {
 	columns, generated := "columns of "+t.Name+" in "+l.database, subtract(different, t.Writable)
 	l.refuseNamed("", columns+" have other values after they were copied as text", subtract(different, generated),
-		"give the new cluster the source's lc_monetary if the type is money; otherwise change the type on the source")
+		advice.Say("give the new cluster the source's lc_monetary if the type is money; otherwise change the type on the "+
+			"source"))
 	if len(generated) == 0 {
 		return nil
 	}
 	fix, err := l.adviseRecomputing(ctx, t)
 	l.refuseNamed("", "generated "+columns+" would get other values, since their expressions give other results than "+
-		"when the rows were written", generated, fix)
+		"when the rows were written", generated, advice.Say(fix))
 	return err
 }
 
@@ -253,7 +257,7 @@ func (l *link) tryFunctions(ctx context.Context) error {
 		isReported := slices.ContainsFunc(l.reply.Obstacles, func(o Obstacle) bool {
 			return strings.Contains(o.What, " "+l.database+" ") && strings.HasSuffix(o.What, why)
 		})
-		if fix := adviseOnRejection(rejection, ""); isUndefined(rejection) && fix != "" && !isReported {
+		if fix := adviseOnRejection(rejection, nil); isUndefined(rejection) && len(fix) > 0 && !isReported {
 			l.refuseUnless(IgnoreSamples, "new rows of "+l.database+" would stop the replication: "+why, fix)
 		}
 	}

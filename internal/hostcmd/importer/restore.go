@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
@@ -145,11 +146,11 @@ func (r *restorer) reportFailures() {
 		if names := listObjects(lost[1:]); len(names) > 0 {
 			what += "; these depend on it: " + joinNames(names)
 		}
-		ignore, fix := "", adviseOnRejection(f.err, "change or drop the object on the source")
+		ignore, fix := "", adviseOnRejection(f.err, advice.Say("change or drop the object on the source"))
 		if f.entry.Type == "EXTENSION" {
-			fix = "make the extension and its schema available, or leave it out with -e exclude_extensions"
+			fix = advice.Say("make the extension and its schema available, or leave it out with -e exclude_extensions")
 		} else if r.Operation == Rehearse && !slices.ContainsFunc(lost, holdsData) {
-			ignore, fix = IgnoreObjects, fix+"; or leave the object out with -e ignore="+IgnoreObjects
+			ignore, fix = IgnoreObjects, advice.Format("%s; or leave the object out with -e ignore=%s", fix, IgnoreObjects)
 			r.reply.FailedObjects = append(r.reply.FailedObjects, Object{r.database, f.entry.String()})
 		}
 		r.refuseUnless(ignore, what, fix)
@@ -191,15 +192,16 @@ func describeRejection(err *pgconn.PgError) string {
 	return text
 }
 
-func adviseOnRejection(err *pgconn.PgError, otherwise string) string {
+func adviseOnRejection(err *pgconn.PgError, otherwise advice.Text) advice.Text {
 	switch {
 	case err.Code == "23505":
-		return "remove the duplicates on the source, where the index is damaged; or drop the index there"
+		return advice.Say("remove the duplicates on the source, where the index is damaged; or drop the index there")
 	case strings.Contains(err.Message, "maintenance_work_mem"):
-		return "raise maintenance_work_mem in postgres.parameters, and run `pgrun site.yml`"
+		return advice.Format("raise maintenance_work_mem in postgres.parameters, and run `pgrun site.yml`")
 	case findFunctionContext(err) == "" || !isUndefined(err):
 		return otherwise
 	}
-	return "on the source, run ALTER FUNCTION ... SET search_path TO public (or the schemas that it uses) for the " +
-		"named function, since pgrun and the replication run it without a search_path"
+	return advice.Say("on the source, run ALTER FUNCTION ... SET search_path TO public (or the schemas that it uses) " +
+		"for the " +
+		"named function, since pgrun and the replication run it without a search_path")
 }

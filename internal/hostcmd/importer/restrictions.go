@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
@@ -106,19 +107,21 @@ func (l *link) checkRestrictions(ctx context.Context) error {
 	found, of := row.Kinds, " of "+l.database
 	l.refuseNamed("", "tables"+of+" are partitioned by the hash of an enum or an object identifier, which is another one "+
 		"on each server, so their rows would belong to other partitions", found.Hashed.listNames(),
-		"on the source, partition them by list, or by another column; or leave out their schemas with -e exclude_schemas")
+		advice.Say("on the source, partition them by list, or by another column; or leave out their schemas with -e "+
+			"exclude_schemas"))
 	l.requireAccepted("replication checks these constraints"+of+" again, later, as another role and in the database's "+
 		"time zone, and stops if a row fails", found.Checks,
-		"if a row can fail like that, drop the constraint on the source until the import ends")
+		advice.Say("if a row can fail like that, drop the constraint on the source until the import ends"))
 	l.requireAccepted("a role has its own time zone, but replication fills these indexes"+of+" in the database's",
-		found.Zoned, "if the function depends on the time zone, run ALTER FUNCTION ... SET timezone on the source")
+		found.Zoned, advice.Say("if the function depends on the time zone, run ALTER FUNCTION ... SET timezone on the "+
+			"source"))
 	l.requireAccepted("columns"+of+" store transaction IDs or WAL locations, which start again in the new cluster, so "+
-		"that the stored ones lie in its future", found.Positions, adviceOnPositions)
+		"that the stored ones lie in its future", found.Positions, advice.Say(adviceOnPositions))
 	if err := l.checkStoredOIDs(ctx, found.OIDs); err != nil {
 		return err
 	}
 	l.requireAccepted("foreign tables"+of+" need a file or a program on the source's host", found.Files,
-		"put those at the same path on every member of the new cluster")
+		advice.Say("put those at the same path on every member of the new cluster"))
 	exposed, err := l.listTruncateHazards(ctx)
 	l.warnNamed("a partitioned or unreplicated table refers to these tables"+of+", so after their TRUNCATE the "+
 		"replication waits until the next run of pgrun copies them again", exposed)
@@ -141,7 +144,7 @@ func (l *link) checkStoredOIDs(ctx context.Context, columns facts) error {
 		}
 	}
 	l.requireAccepted("columns of "+l.database+" store the OIDs of objects, which get others in the new cluster", stale,
-		"on the source, give them a type that is copied by name, such as regclass, regtype or regrole")
+		advice.Say("on the source, give them a type that is copied by name, such as regclass, regtype or regrole"))
 	return nil
 }
 

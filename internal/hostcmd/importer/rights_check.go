@@ -3,6 +3,8 @@ package importer
 import (
 	"context"
 	"maps"
+
+	"github.com/pgrun/pgrun/advice"
 )
 
 // checkRoles names the roles that could not log in, or are not in the new cluster what they are on the source.
@@ -29,8 +31,9 @@ func (x *rightsTransfer) checkPasswordReaders(ctx context.Context) error {
 	if len(readers) > 0 {
 		x.requireAccepted("roles could read the password hashes in the new cluster, even if the service forbids that",
 			facts{"pg_authid": "readable by " + joinNames(convertAll(readers, x.mapRoles(x.source.listRoles()).apply))},
-			"revoke pg_read_all_data from those that must not; where the service does not allow that, do so in the new "+
-				"cluster after the switchover")
+			advice.Say("revoke pg_read_all_data from those that must not; where the service does not allow that, do so in "+
+				"the new "+
+				"cluster after the switchover"))
 	}
 	return err
 }
@@ -53,10 +56,11 @@ func (c *rightsComparison) checkPasswords(plan rightsPlan) {
 		}
 	}
 	c.refuseNamed("passwords", "these roles could not log in, since the source gives no SCRAM password for them",
-		lockedOut, "add each to postgres.roles with its password, and run `pgrun site.yml`; or create it with its "+
-			"password on the new leader")
+		lockedOut, advice.Format("add each to postgres.roles with its password, and run `pgrun site.yml`; or create it "+
+			"with its "+
+			"password on the new leader"))
 	c.requireAccepted("passwords have changed on the source during the import, and the new cluster keeps its own",
-		withoutDetails(changed), "make sure that postgres.roles has the new ones, and run `pgrun site.yml`")
+		withoutDetails(changed), advice.Format("make sure that postgres.roles has the new ones, and run `pgrun site.yml`"))
 }
 
 func (c *rightsComparison) announceRoles(plan rightsPlan) {
@@ -99,7 +103,7 @@ func (c *rightsComparison) announceDifferences(plan rightsPlan) {
 
 func (c *rightsComparison) refuseWidening(widened facts) {
 	c.requireAccepted("the inventory gives rights that the source does not, so `pgrun site.yml` would widen them", widened,
-		"change postgres.roles, postgres.databases or postgres.tablespaces to match the source")
+		advice.Say("change postgres.roles, postgres.databases or postgres.tablespaces to match the source"))
 }
 
 // checkSettings puts the rights that a handover copies into its plan. The first link does so for all databases, since

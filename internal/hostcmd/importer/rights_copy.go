@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
@@ -263,12 +264,12 @@ func (x *rightsTransfer) refuseRemaining(changes []rightChange, problems []strin
 		} else if i > maxNames {
 			break
 		}
-		o := Obstacle{What: "on " + x.to.name + ", pgrun cannot " + problem, Fix: x.adviseOnRights(),
+		o := Obstacle{What: "on " + x.to.name + ", pgrun cannot " + problem, Fix: advice.Say(x.adviseOnRights()),
 			Ignore: "rights"}
 		if x.IgnoresRights && !x.isReadOnly {
 			x.warnOfRights("accepted by -e ignore=rights: " + o.What)
-		} else if !slices.Contains(x.reply.Obstacles, o) {
-			x.refuseUnless(o.Ignore, o.What, o.Fix)
+		} else {
+			x.addObstacle(o)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
@@ -91,7 +92,7 @@ func joinStatements(statements []string) string {
 // refuseRollback only warns before the switchover, since the copy does not depend on it.
 func (t *task) refuseRollback(why, fix string) {
 	if t.IsHandover {
-		t.refuseUnless(IgnoreRollback, "there is no rollback that keeps the new rows: "+why, fix)
+		t.refuseUnless(IgnoreRollback, "there is no rollback that keeps the new rows: "+why, advice.Say(fix))
 	} else {
 		t.warn("a rollback would not work yet, since " + why + "; " + fix)
 	}

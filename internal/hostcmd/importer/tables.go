@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/quote"
 )
@@ -222,19 +223,20 @@ func (l *link) sortTables(ctx context.Context) error {
 	}
 	const broken = " have no key, so that publishing them would break their UPDATE and DELETE"
 	tables := "tables of " + l.database
-	l.refuseNamed("", tables+broken, keyless, "give each table a primary key; or add -e keyless=full for REPLICA "+
-		"IDENTITY FULL, or -e keyless=copy to copy such tables during the outage")
+	l.refuseNamed("", tables+broken, keyless, advice.Say("give each table a primary key; or add -e keyless=full for "+
+		"REPLICA "+
+		"IDENTITY FULL, or -e keyless=copy to copy such tables during the outage"))
 	l.refuseNamed("", tables+broken+", and a column that REPLICA IDENTITY FULL cannot compare", incomparable,
-		"give each table a primary key; or add -e keyless=full,copy, which copies these during the outage")
+		advice.Say("give each table a primary key; or add -e keyless=full,copy, which copies these during the outage"))
 	l.refuseNamed("", tables+" have a generated column and REPLICA IDENTITY FULL, under which PostgreSQL 18 rejects "+
-		"their updates", generated, "run ALTER TABLE ... REPLICA IDENTITY DEFAULT on the source; or add "+
-		"-e keyless=full,copy, which copies these during the outage")
+		"their updates", generated, advice.Say("run ALTER TABLE ... REPLICA IDENTITY DEFAULT on the source; or add "+
+		"-e keyless=full,copy, which copies these during the outage"))
 	l.refuseNamed("", "row-level security hides rows of "+l.database+" from "+l.Source.User,
 		listNames(filter(all, func(t table) bool { return t.HasPolicy && (t.Owner == "" || t.IsOfService) })),
-		"on the source: ALTER ROLE "+quote.Identifier(l.Source.User)+" BYPASSRLS")
+		advice.Say("on the source: ALTER ROLE "+quote.Identifier(l.Source.User)+" BYPASSRLS"))
 	l.refuseNamed("", tables+" have triggers that would fire on both sides (ENABLE ALWAYS or REPLICA)",
 		listNames(filter(all, func(t table) bool { return t.FiresOnReplica })),
-		"until the import ends: ALTER TABLE ... ENABLE TRIGGER ...")
+		advice.Say("until the import ends: ALTER TABLE ... ENABLE TRIGGER ..."))
 	return nil
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
@@ -74,11 +75,11 @@ func (t *task) refuseOpenSource(ctx context.Context, host, port string) (respond
 			return false
 		case hasState(s.loginError, "3D000"): // the database was dropped
 		case err != nil:
-			t.refuse(fmt.Sprintf("the source responds on %s, and may accept writes (%v)", host, err), fix)
+			t.refuse(fmt.Sprintf("the source responds on %s, and may accept writes (%v)", host, err), advice.Say(fix))
 			return true
 		case !isClosed:
 			t.refuse("the source responds on "+host+", and "+database+" is open to clients there, so this cluster would be "+
-				"a second primary", fix)
+				"a second primary", advice.Say(fix))
 		default:
 			t.note(database + ": the source responds on " + host + ", and blocks connections; nothing more is copied from it")
 		}
@@ -93,7 +94,7 @@ func (t *task) refuseSendingSource(ctx context.Context) error {
     AND pg_catalog.now() OPERATOR(pg_catalog.-) last_msg_receipt_time OPERATOR(pg_catalog.<) '5 s' LIMIT 1`)
 	if isSending {
 		t.refuse("the source accepts no new connection, but has sent changes in the last 5 s, so it may accept writes",
-			"make sure that it is shut down, and run this again")
+			advice.Say("make sure that it is shut down, and run this again"))
 	}
 	return err
 }
@@ -146,7 +147,7 @@ func (l *link) requireComplete(ctx context.Context) error {
 	case l.WasDrained: // the source is blocked, so there is nothing to go back to
 		l.warn(what)
 	default:
-		l.refuse(what, adviceToAbandon)
+		l.refuse(what, advice.Format(adviceToAbandon))
 	}
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
@@ -99,7 +100,7 @@ func (l *link) refreshViews(ctx context.Context) error {
 	}
 	what := "a refresh gives these materialized views of " + l.database + " other rows than they have on " + l.from.name
 	if l.IsHandover {
-		l.requireAccepted(what, changed, "to keep the rows of one, copy them into a table on "+l.from.name)
+		l.requireAccepted(what, changed, advice.Say("to keep the rows of one, copy them into a table on "+l.from.name))
 	} else {
 		l.warnNamed(what+", so the switchover will need -e accept", filter(changed.listNames(), func(name string) bool {
 			return !l.isAccepted(name)

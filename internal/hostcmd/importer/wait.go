@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/gauge"
@@ -28,12 +29,13 @@ func (l *link) readSlot(ctx context.Context) (slotState, error) {
 FROM pg_catalog.pg_replication_slots WHERE slot_name OPERATOR(pg_catalog.=) `+l.slot())
 }
 
-func (l *link) describeLostSlot() (what, fix string) {
+func (l *link) describeLostSlot() (what string, fix advice.Text) {
 	what = "the slot " + l.slot() + " is missing on " + l.from.name + ", or has lost its WAL"
 	if l.name == Reverse {
-		return what, "stay with the new cluster, or add -e ignore=rows to roll back without the rows that it has written"
+		return what, advice.Say("stay with the new cluster, or add -e ignore=rows to roll back without the rows that it " +
+			"has written")
 	}
-	return what, "run `pgrun import-undo.yml`; then begin again"
+	return what, advice.Format("run `pgrun import-undo.yml`; then begin again")
 }
 
 // retryTimeout is how long a link may keep failing. It outlasts a failover of either side.
@@ -324,6 +326,6 @@ func (l *link) catchUp(ctx context.Context) error {
 		}
 	}
 	l.refuse("the replication of "+l.database+" does not catch up: "+l.from.name+" writes faster than one worker applies",
-		"run this again when there are fewer writes; a table with REPLICA IDENTITY FULL may need a key")
+		advice.Say("run this again when there are fewer writes; a table with REPLICA IDENTITY FULL may need a key"))
 	return errObstructed
 }

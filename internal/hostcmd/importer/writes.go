@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/pgrun/pgrun/advice"
 )
 
 // A trigger on each table of a blocked side records the transactions that write there. Unlike a statistics counter,
@@ -110,7 +112,7 @@ func (l *link) refuseOpenWrites(ctx context.Context) error {
   WHERE relation OPERATOR(pg_catalog.=) 'pgrun_import.facts'::pg_catalog.regclass
     AND mode OPERATOR(pg_catalog.=) 'RowExclusiveLock' AND database OPERATOR(pg_catalog.=) `+thisDatabase)
 	l.refuseNamed("", "open transactions have written to "+l.database+" on "+l.to.name+", with these process IDs", writers,
-		"roll them back, and run this again")
+		advice.Say("roll them back, and run this again"))
 	return err
 }
 

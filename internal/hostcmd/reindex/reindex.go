@@ -8,7 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
@@ -35,16 +36,23 @@ WHERE `
 func File(report string) string { return report + ".indexes" }
 
 // Advise returns the commands that rebuild the indexes, by database.
-func Advise(indexes []Index) string {
+func Advise(indexes []Index) advice.Text {
 	commands := map[string][]string{}
 	for _, index := range indexes {
 		commands[index.Database] = append(commands[index.Database], index.Command)
 	}
-	var steps []string
+	var steps []advice.Text
 	for _, database := range slices.Sorted(maps.Keys(commands)) {
-		steps = append(steps, advice.RunInDatabase(database, commands[database]...))
+		steps = append(steps, RunIn(database, commands[database]...))
 	}
-	return "on the primary, " + strings.Join(steps, "; ")
+	return advice.Say("on the primary, ").Add(advice.Join(steps, "; "))
+}
+
+// RunIn is "run `SQL` in the database NAME" for each statement.
+func RunIn(database string, statements ...string) advice.Text {
+	return advice.Join(lists.Map(statements, func(sql string) advice.Text {
+		return advice.Format("run `%s` in the database %s", sql, database)
+	}), "; then ")
 }
 
 // finding matches what pg_amcheck prints about a relation: a heading, and an indented message.

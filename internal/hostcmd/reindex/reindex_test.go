@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/status/layout"
 )
 
 func TestOnlyDefectsOfIndexesAreRepairedByReindex(t *testing.T) {
@@ -31,12 +31,12 @@ func TestOnlyDefectsOfIndexesAreRepairedByReindex(t *testing.T) {
 
 func TestAdviceNamesEachDatabase(t *testing.T) {
 	got := Advise([]Index{{Database: "b", Command: "1"}, {Database: "a", Command: "2"}, {Database: "b", Command: "3"}})
-	want := []advice.Step{
+	want := []layout.Step{
 		{Sentence: "On the primary, run this command in the database a:", Command: "2"},
 		{Sentence: "Run this command in the database b:", Command: "1"},
 		{Sentence: "Then run this command in the database b:", Command: "3"},
 	}
-	if steps := advice.Say(got).ListSteps(); !slices.Equal(steps, want) {
+	if steps := layout.ListSteps(got); !slices.Equal(steps, want) {
 		t.Errorf("%s is shown as %q", got, steps)
 	}
 }

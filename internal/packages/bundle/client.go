@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/pgrun/pgrun/internal/base/quote"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
@@ -114,20 +114,21 @@ func (c *Client) IsCurrent(config, index []byte) bool {
 }
 
 // ExplainMisfit says what to do if apt cannot install from the bundle.
-func (c *Client) ExplainMisfit() string {
-	return "the bundle lacks a package, or is older than this host's system: run " + FormatCommand(c.Path) +
-		", or set the host up from the image that its peers have; a pin in /etc/apt/preferences.d can also forbid a package"
+func (c *Client) ExplainMisfit() advice.Text {
+	return advice.Format("the bundle lacks a package, or is older than this host's system: run %s, or set the host up "+
+		"from the image that its peers have; a pin in /etc/apt/preferences.d can also forbid a package",
+		FormatCommand(c.Path))
 }
 
 // FormatCommand returns the command that makes or completes a bundle, in backticks.
-func FormatCommand(dir string) string {
+func FormatCommand(dir string) advice.Text {
 	variable := ToVariable + "=" + dir
 	if !plainPath.MatchString(dir) { // -e splits name=value at spaces
 		text, _ := json.Marshal(dir) // a string has no error
-		variable = quote.Shell("{" + ToVariable + ": " + string(text) + "}")
+		variable = "{" + ToVariable + ": " + string(text) + "}"
 	}
-	return "`pgrun bundle.yml -e " + variable + "` (the first host downloads; if it has no network, name a machine " +
-		"that has, with `-i ADDRESS, -l ADDRESS` after the inventory's -i, or with --local; see docs/bundles.md)"
+	return advice.Command("bundle.yml", "-e", variable).Say(" (the first host downloads; if it has no network, name a " +
+		"machine that has, with `-i ADDRESS, -l ADDRESS` after the inventory's -i, or with --local; see docs/bundles.md)")
 }
 
 var plainPath = regexp.MustCompile(`^[\w:./+-]+$`)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
@@ -136,9 +137,6 @@ func (p Peers) findOffered(name string, available []string) string {
 }
 
 // UpgradeCommand returns the command that upgrades only the packages of one role, from the inventory's source.
-func UpgradeCommand(role string) string { return "pgrun " + strings.Join(UpgradeArgs(role), " ") }
-
-// UpgradeArgs returns the arguments of UpgradeCommand.
-func UpgradeArgs(role string) []string {
-	return []string{"rolling-upgrade.yml", "-t", "apt_repo," + role}
+func UpgradeCommand(role string, more ...string) advice.Text {
+	return advice.Command(append([]string{"rolling-upgrade.yml", "-t", "apt_repo," + role}, more...)...)
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/internal/status/record"
@@ -107,14 +106,8 @@ func (e *Engine) Tell(event runner.Event) {
 }
 
 func (e *Engine) maskFinding(f runner.Finding) runner.Finding {
-	f.What, f.Query = keepHead(e.Masked(f.What), wire.MaxWhy), keepHead(e.Masked(f.Query), wire.MaxWhy)
-	f.Detail, f.Harm = keepHead(e.Masked(f.Detail), wire.MaxWhy), keepHead(e.Masked(f.Harm), wire.MaxStep)
-	f.Object = keepHead(e.Masked(f.Object), wire.MaxStep)
-	f.Advice = f.Advice.MapStrings(e.Masked)
-	if text := f.Advice.String(); e.Masked(text) != text { // a secret with a space may span two arguments
-		f.Advice = advice.Parse(e.Masked(text))
-	}
-	f.Advice = f.Advice.Truncate(wire.MaxWhy, wire.CutMark)
+	f.Problem, f.Query = e.maskProblem(f.Problem, wire.MaxWhy), keepHead(e.Masked(f.Query), wire.MaxWhy)
+	f.Object, f.Harm = keepHead(e.Masked(f.Object), wire.MaxStep), keepHead(e.Masked(f.Harm), wire.MaxStep)
 	return f
 }
 

@@ -1,12 +1,14 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"runtime/debug"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -27,64 +29,26 @@ func (e *Engine) Failure(err error) *runner.Failure {
 	if err == nil {
 		return nil
 	}
-	f := &runner.Failure{Kind: kindOf(err), Error: keepHead(e.Masked(err.Error()), wire.MaxError)}
+	f := &runner.Failure{Problem: e.maskProblem(*advice.From(err), wire.MaxError)}
+	f.Kind = cmp.Or(f.Kind, advice.KindFailed)
 	if exit, ok := errors.AsType[*modules.ExitError](err); ok {
 		f.Code = exit.Code
 		f.Output = keepTail(e.Masked(exit.Stderr), wire.MaxOutput)
 		f.Argv = e.maskList(exit.Argv, wire.MaxArgv)
 	}
-	what, why, next := splitRefusal(err)
-	if hint, ok := errors.AsType[*modules.HintError](err); ok {
-		f.Hint, next = keepHead(e.Masked(hint.Hint), wire.MaxWhy), append(next, hint.Hint)
-	}
-	if f.Kind == runner.KindRefused {
-		f.What, f.Why = keepHead(e.Masked(what), wire.MaxError), keepHead(e.Masked(why), wire.MaxWhy)
-		f.Next = e.maskList(next, wire.MaxWhy)
-	}
 	return f
 }
 
-// splitRefusal returns the parts of the runner.Refusal that err wraps. Text added by wrapping is kept: a prefix joins
-// the first part, and a suffix joins the last.
-func splitRefusal(err error) (what, why string, next []string) {
-	refusal := findClosingRefusal(err)
-	if refusal == nil {
-		return err.Error(), "", nil
-	}
-	// fmt.Errorf keeps what it adds nowhere but in its message.
-	before, after, found := strings.Cut(err.Error(), refusal.Error())
-	if !found {
-		return err.Error(), "", nil
-	}
-	what, why, next = splitRefusal(refusal.What)
-	if why != "" && refusal.Why != "" {
-		why += ": "
-	}
-	what, why, next = before+what, why+refusal.Why, append(next, refusal.Steps...)
-	switch {
-	case len(next) > 0:
-		next[len(next)-1] += after
-	case why != "":
-		why += after
-	default:
-		what += after
-	}
-	return what, why, next
-}
-
-// findClosingRefusal returns the refusal that err wraps, unless another error follows it.
-func findClosingRefusal(err error) *runner.Refusal {
-	switch err := err.(type) { // the place in the tree matters
-	case *runner.Refusal:
-		return err
-	case interface{ Unwrap() error }:
-		return findClosingRefusal(err.Unwrap())
-	case interface{ Unwrap() []error }:
-		if all := err.Unwrap(); len(all) > 0 {
-			return findClosingRefusal(all[len(all)-1])
+// maskProblem masks a problem, and truncates it to fit a frame.
+func (e *Engine) maskProblem(p advice.Problem, maxWhat int) advice.Problem {
+	p.Cause = nil
+	return wire.TruncateProblem(p.MapTexts(func(text advice.Text) advice.Text {
+		text = text.MapStrings(e.Masked)
+		if whole := text.String(); e.Masked(whole) != whole { // a secret spans two parts
+			return advice.Say(e.Masked(whole))
 		}
-	}
-	return nil
+		return text
+	}), maxWhat)
 }
 
 // maskList masks a list of strings and truncates it to room bytes in total.
@@ -99,21 +63,6 @@ func (e *Engine) maskList(words []string, room int) []string {
 		list = append(list, word)
 	}
 	return list
-}
-
-func kindOf(err error) string {
-	var known *runner.FailureError
-	var broken *panicError
-	switch {
-	case errors.As(err, &known):
-		return known.Kind
-	case errors.As(err, &broken):
-		return runner.KindInternal
-	case runner.IsRefused(err):
-		return runner.KindRefused
-	default:
-		return runner.KindFailed
-	}
 }
 
 // Cause returns the cancellation cause if ctx was canceled, and err otherwise. This avoids blaming a host for a query
@@ -134,7 +83,7 @@ func (e *Engine) Fail(ctx context.Context, role, action, step string, err error)
 		return reported.failure
 	}
 	failure := e.Failure(Cause(ctx, err))
-	if failure.Kind != runner.KindInterrupted {
+	if failure.Kind != advice.KindInterrupted {
 		e.Tell(runner.Event{Event: runner.EventStep, Role: role, Action: action, Step: step, State: runner.Failed,
 			Failure: failure})
 	}
@@ -160,3 +109,5 @@ type panicError struct {
 func (e *panicError) Error() string {
 	return fmt.Sprintf("panic: %v\n%s", e.value, strings.Join(e.stack, "\n"))
 }
+
+func (e *panicError) Is(target error) bool { return target == advice.KindInternal }

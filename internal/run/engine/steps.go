@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -77,24 +78,24 @@ func (s *steps) Fetch(ctx context.Context, host string, number int) ([]byte, err
 	return s.Fetcher(ctx, host, number)
 }
 
-func (s *steps) Plan(what string, outage time.Duration) {
+func (s *steps) Plan(what advice.Text, outage time.Duration) {
 	if outage == runner.EndlessOutage {
-		s.sendEvent(runner.Event{Event: runner.EventPlan, Why: what, Endless: true})
+		s.sendEvent(runner.Event{Event: runner.EventPlan, Endless: true}.Saying(what))
 		return
 	}
-	s.sendEvent(runner.Event{Event: runner.EventPlan, Why: what, MS: outage.Milliseconds()})
+	s.sendEvent(runner.Event{Event: runner.EventPlan, MS: outage.Milliseconds()}.Saying(what))
 }
 
-func (s *steps) Warn(what string) {
-	s.sendEvent(runner.Event{Event: runner.EventWarning, Why: what})
+func (s *steps) Warn(what advice.Text) {
+	s.sendEvent(runner.Event{Event: runner.EventWarning}.Saying(what))
 }
 
-func (s *steps) Report(done string, outage time.Duration) {
-	s.sendEvent(runner.Event{Event: runner.EventReport, Why: done, MS: outage.Milliseconds()})
+func (s *steps) Report(done advice.Text, outage time.Duration) {
+	s.sendEvent(runner.Event{Event: runner.EventReport, MS: outage.Milliseconds()}.Saying(done))
 }
 
-func (s *steps) Measured(done string, figures map[string]int64) {
-	s.sendEvent(runner.Event{Event: runner.EventReport, Why: done, Figures: figures})
+func (s *steps) Measured(done advice.Text, figures map[string]int64) {
+	s.sendEvent(runner.Event{Event: runner.EventReport, Figures: figures}.Saying(done))
 }
 
 // Ensure checks a module and applies its change.

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/run/moduletest"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -263,7 +264,7 @@ func TestFullDiskIsExplained(t *testing.T) {
 	must(t, err)
 	defer d.close()
 	err = d.writeError("/etc/x", 4096, unix.ENOSPC)
-	var hint *modules.HintError
+	var hint *advice.Problem
 	if !errors.As(err, &hint) || !strings.Contains(err.Error(), "write /etc/x: no space left on device (4096 bytes needed; ") || !strings.Contains(err.Error(), "inodes are free in /etc") {
 		t.Error(err)
 	}

@@ -9,6 +9,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+
+	"github.com/pgrun/pgrun/advice"
 )
 
 // MaxFrame is the maximum frame size in bytes; a larger frame ends the connection.
@@ -138,3 +140,17 @@ const (
 
 // CutMark marks where a string was truncated. It does not count toward the length limit.
 const CutMark = "... (cut)"
+
+// TruncateProblem limits a problem's headline to maxWhat bytes, and its reason and all its steps to MaxWhy each.
+func TruncateProblem(p advice.Problem, maxWhat int) advice.Problem {
+	steps, room := p.Steps, MaxWhy
+	p.What, p.Why, p.Steps = p.What.Truncate(maxWhat, CutMark), p.Why.Truncate(MaxWhy, CutMark), nil
+	for _, step := range steps {
+		if room <= 0 {
+			break
+		}
+		step = step.Truncate(room, CutMark)
+		p.Steps, room = append(p.Steps, step), room-len(step.String())-len("; ")
+	}
+	return p
+}

@@ -7,11 +7,16 @@ package alerts
 import (
 	"fmt"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
 // The severities of alerts.
@@ -157,4 +162,19 @@ func Inhibitions() []Inhibition {
 		{"EtcdNoLeader", []string{"alertname=NoMetrics", "job=etcd"}, cluster},
 		{"DiskNearlyFull", []string{"alertname=DiskFilling"}, append(host, "mountpoint")},
 	}
+}
+
+var labelReference = regexp.MustCompile(`\{\{ \$labels\.(\w+) }}`)
+
+// Advise returns the runbook of the alert with these labels, or nothing if it is not one of pgrun's. The copy that
+// Prometheus has filled in is of no use: a label's value could read as a command.
+func Advise(labels map[string]string) advice.Text {
+	alert, _ := lists.Find(Cluster{Shared: []Shared{{}}, Backed: true, BackupMaxAge: time.Hour}.All(),
+		func(a Alert) bool { return a.Name == labels["alertname"] })
+	var values []any
+	format := labelReference.ReplaceAllStringFunc(strings.ReplaceAll(alert.Runbook, "%", "%%"), func(found string) string {
+		values = append(values, quote.ShellIfNeeded(labels[labelReference.FindStringSubmatch(found)[1]]))
+		return "%s"
+	})
+	return advice.Format(format, values...)
 }

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"fmt"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -41,8 +42,8 @@ func Handle(name string) string {
 
 // Removal returns the command that removes a member from the cluster. The member is identified by its address or by the
 // result of [Handle].
-func Removal(handle string) string {
-	return "`pgrun remove-node.yml -e host=" + handle + "`"
+func Removal(handle string) advice.Text {
+	return advice.Format("`pgrun remove-node.yml -e host=%s`", handle)
 }
 
 // Departing is the variable that names the host to take out of the cluster.

@@ -25,7 +25,7 @@ func TestOnlyNamesOfHostsStandInCommands(t *testing.T) {
 		}
 		handles[handle] = true
 	}
-	if got := Removal(Handle("x; reboot")); strings.ContainsAny(strings.Trim(got, "`"), ";`$\n") {
+	if got := Removal(Handle("x; reboot")); strings.ContainsAny(strings.Trim(got.String(), "`"), ";`$\n") {
 		t.Error(got)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -95,7 +95,7 @@ func TestSessionsFoldInAnyOrder(t *testing.T) {
 }
 
 func TestIdentityIsCodeAndObject(t *testing.T) {
-	expire := func(host, object string, cure advice.Advice) runner.Event {
+	expire := func(host, object string, cure advice.Text) runner.Event {
 		return NewEvent(host, runner.Finding{Code: fault.CertificateExpiring, Object: object}.Cure("on "+host, cure))
 	}
 	site := advice.Run("site.yml")

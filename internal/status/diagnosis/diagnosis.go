@@ -6,10 +6,9 @@ import (
 	"cmp"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -22,9 +21,8 @@ func IsFault(e runner.Event) bool {
 // NewEvent returns the event for a fault that the controller has found.
 func NewEvent(host string, f runner.Finding) runner.Event {
 	return runner.Event{
-		Event: runner.EventStatus, State: runner.Failed, Host: host, Why: f.Text, Cause: f.Kind == runner.FaultCause,
-		Finding: f,
-	}
+		Event: runner.EventStatus, State: runner.Failed, Host: host, Cause: f.Kind == runner.FaultCause, Finding: f,
+	}.With(f.Problem)
 }
 
 // Order returns the faults as status events, each cause before its effects. Among equal ones, a host's report about
@@ -82,15 +80,10 @@ func toStatusEvent(e runner.Event) runner.Event {
 		f = runner.Finding{Code: fault.SSHFailed, Layer: runner.LayerHost, Kind: runner.FaultDown}
 	}
 	// The host is up then, as when sudo refuses.
-	if e.Event == runner.EventHost && e.Failure.Kind == runner.KindFailed || e.Failure.Kind == runner.KindInternal {
+	if e.Event == runner.EventHost && e.Failure.Kind == advice.KindFailed || e.Failure.Kind == advice.KindInternal {
 		f.Code, f.Kind = fault.StateUnknown, runner.FaultUnknown
 	}
-	if f.Text, f.What = e.Failure.Error, e.Failure.Error; e.Failure.Hint != "" {
-		f = f.Cure(e.Failure.Error, advice.Parse(e.Failure.Hint))
-	}
-	if r := e.Failure; r.What != "" && len(r.Next) > 0 {
-		f = f.Cure(r.What, advice.Parse(strings.Join(r.Next, "; "))).Explain("%s", r.Why)
-	}
+	f.What, f.Why, f.Steps = e.Failure.What, e.Failure.Why, e.Failure.Steps
 	status := NewEvent(e.Host, f)
 	status.Role = e.Role
 	return status

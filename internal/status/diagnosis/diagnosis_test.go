@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -32,7 +33,8 @@ func pickFaults(names string) []runner.Event {
 	for name := range strings.FieldsSeq(names) {
 		e := runner.Event{Event: runner.EventStatus, State: runner.Failed, Host: "db2", Why: name, Finding: known[name]}
 		if name == "lost" {
-			e = runner.Event{Event: runner.EventHost, Host: "db2", Failure: &runner.Failure{Error: name}}
+			e = runner.Event{Event: runner.EventHost, Host: "db2",
+				Failure: &runner.Failure{Problem: advice.Problem{What: advice.Say(name)}}}
 		}
 		events = append(events, e)
 	}

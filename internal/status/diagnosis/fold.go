@@ -3,7 +3,7 @@ package diagnosis
 import (
 	"slices"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/runner"
@@ -134,16 +134,16 @@ func isRepeat(first, e runner.Event) bool {
 		return first.Why == e.Why // these have no other identity
 	case isSameMember(first, e):
 		return true
-	case len(a.Advice) == 0:
+	case len(a.Steps) == 0:
 		return first.Why == e.Why // the cure is not set apart
 	}
-	return a.Advice.String() == b.Advice.String()
+	return a.Advice().Equal(b.Advice())
 }
 
 func (f *Fault) addEffect(e runner.Event) {
-	e.Finding.Text = e.Why
-	e.Why, e.Finding.Advice = e.Finding.Describe(), nil
-	f.Effects = append(f.Effects, e)
+	p := e.Problem()
+	p.Steps = nil
+	f.Effects = append(f.Effects, e.With(p))
 }
 
 func (t table) explains(f Fault, e runner.Event) bool {
@@ -207,15 +207,15 @@ func adviseRemoval(faults []Fault, impact runner.Impact) {
 	if dead := &faults[0]; slices.ContainsFunc(dead.Effects, func(e runner.Event) bool {
 		return e.Finding.Layer == runner.LayerEtcd || e.Finding.Layer == runner.LayerReplication
 	}) {
-		dead.addAdvice(advice.Say("; or, if it is lost for good, ").Run("remove-node.yml", "-e", "host="+dead.Cause.Host))
+		dead.addAdvice(advice.Say("or, if it is lost for good, ").Run("remove-node.yml", "-e", "host="+dead.Cause.Host))
 	}
 }
 
-func (f *Fault) addAdvice(more advice.Advice) {
-	setCure(&f.Cause, f.Cause.Finding.What, f.Cause.Finding.Detail, f.Cause.Finding.Advice.Add(more))
+func (f *Fault) addAdvice(step advice.Text) {
+	p := f.Cause.Problem()
+	f.Cause = f.Cause.With(*p.Advise(step))
 }
 
-func setCure(e *runner.Event, what, detail string, cure advice.Advice) {
-	e.Finding = e.Finding.Cure(what, cure).Explain("%s", detail)
-	e.Why = e.Finding.Text
+func setCure(e *runner.Event, what, detail string, cure advice.Text) {
+	*e = e.With(e.Finding.Cure(what, cure).Explain("%s", detail).Problem)
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -20,15 +21,16 @@ func newFault(host, role, text string, f runner.Finding) runner.Event {
 }
 
 func failLogin(host string) runner.Event {
-	return runner.Event{Event: runner.EventHost, Host: host, Failure: &runner.Failure{Error: "timeout", Hint: "check"}}
+	return runner.Event{Event: runner.EventHost, Host: host,
+		Failure: &runner.Failure{Problem: advice.Problem{What: advice.Say("timeout"),
+			Steps: []advice.Text{advice.Say("check")}, IsHint: true}}}
 }
 
 // breakLink returns what a host reports about a port, or with 0 about all ports, that does not respond.
 func breakLink(from, to string, port int) runner.Event {
-	return newFault(from, "etcd", fmt.Sprintf("%s does not respond on %d: start that host", to, port), runner.Finding{
-		Layer: runner.LayerNetwork, Kind: runner.FaultNoConnection, Hosts: []string{to}, What: to + " does not respond",
-		Link: runner.Link{To: to, Port: port},
-	})
+	return newFault(from, "etcd", fmt.Sprintf("%s does not respond on %d: start that host", to, port),
+		runner.Finding{Layer: runner.LayerNetwork, Kind: runner.FaultNoConnection, Hosts: []string{to},
+			Link: runner.Link{To: to, Port: port}, Problem: advice.Problem{What: advice.Say(to + " does not respond")}})
 }
 
 // missMember returns what the others report about a member whose services do not respond.
@@ -37,19 +39,17 @@ func missMember(name string, reporters ...string) (events []runner.Event) {
 		events = append(events,
 			newFault(host, "etcd", name+" is not healthy",
 				runner.Finding{Code: fault.EtcdUnhealthy, Layer: runner.LayerEtcd, Hosts: members}),
-			newFault(host, "patroni", name+" is silent: start it", runner.Finding{
-				Code: fault.PatroniUnreachable, Object: name,
-				Layer: runner.LayerReplication, Broken: true, Hosts: []string{name}, What: name + " is silent",
-			}))
+			newFault(host, "patroni", name+" is silent: start it", runner.Finding{Code: fault.PatroniUnreachable, Object: name,
+				Layer: runner.LayerReplication, Broken: true, Hosts: []string{name}, Problem: advice.Problem{What: advice.Say(name +
+					" is silent")}}))
 	}
 	return events
 }
 
 func loseQuorum(host string, kind runner.FaultKind, silent ...string) runner.Event {
-	return newFault(host, "etcd", "no quorum: run recover-quorum.yml", runner.Finding{
-		Layer: runner.LayerEtcd, Kind: kind, Broken: true, Certain: kind == runner.FaultCause, Hosts: silent,
-		Code: fault.EtcdNoQuorum, What: "no quorum",
-	})
+	return newFault(host, "etcd", "no quorum: run recover-quorum.yml", runner.Finding{Layer: runner.LayerEtcd, Kind: kind,
+		Broken: true, Certain: kind == runner.FaultCause, Hosts: silent, Code: fault.EtcdNoQuorum,
+		Problem: advice.Problem{What: advice.Say("no quorum")}})
 }
 
 // report returns a symptom with its suspects.

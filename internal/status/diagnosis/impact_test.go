@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/status/observed"
 	"github.com/pgrun/pgrun/internal/status/record"
@@ -97,7 +98,7 @@ func (s *scene) listRecords() []runner.Event {
 }
 
 func block(host string, f runner.Finding) func(*scene) {
-	f.What, f.Harm = "the cause", "blocked"
+	f.What, f.Harm = advice.Say("the cause"), "blocked"
 	return func(s *scene) { s.faults = list(newFault(host, "role", "blocked: advice", f)) }
 }
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/status/observed"
 	"github.com/pgrun/pgrun/runner"
@@ -65,11 +65,11 @@ func (v views) explainNoRoute(balancer string, ability runner.Ability, servers [
 // urgeRestart removes the advice to wait for a silent leader that gets no clients, since that outage does not end by
 // itself. A leader that still gets clients may only be busy.
 func (v views) urgeRestart(e *runner.Event) {
-	f := e.Finding
-	restart := slices.IndexFunc(f.Advice, func(p advice.Part) bool { return p.Shell != "" })
+	cure := e.Finding.Advice()
+	restart := slices.IndexFunc(cure, func(p advice.Part) bool { return p.Shell != "" })
 	if e.Host != v.renewer || !silentPatroni().has(*e) || restart < 0 || !v.isDroppedByBalancers(e.Host) {
 		return
 	}
-	setCure(e, "Patroni renews the leader lock, but its REST API does not respond", f.Detail,
-		advice.RunOn(e.Host, f.Advice[restart].Shell).Add(f.Advice[restart+1:]))
+	setCure(e, "Patroni renews the leader lock, but its REST API does not respond", e.Finding.Why.String(),
+		advice.RunOn(e.Host, cure[restart].Shell).Add(cure[restart+1:]))
 }

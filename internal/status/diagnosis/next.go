@@ -5,9 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/status/layout"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -29,31 +30,20 @@ func AddNextCommands(faults []Fault, queried []string) []Fault {
 	return faults
 }
 
-func addCommand(e *runner.Event, next advice.Advice) {
-	f := e.Finding
-	f.Text = e.Why
-	f = f.Split()
-	if hasCommand(f.Advice) || len(f.Advice) == 0 && hasCommand(advice.Parse(e.Why)) {
-		return
+func addCommand(e *runner.Event, next advice.Text) {
+	if p := e.Problem(); !hasCommand(p.Text()) {
+		*e = e.With(*p.Advise(next))
 	}
-	switch both := f.Advice.Say("; ").Add(next); {
-	case len(f.Advice) == 0:
-	case len(both.ListSteps()) > len(f.Advice.ListSteps()):
-		next = both
-	default: // the advice ends with SQL, or with lines to copy
-		next = next.Say("; ").Add(f.Advice)
-	}
-	setCure(e, f.What, f.Detail, next)
 }
 
 // hasCommand does not count `pgrun status`, which would only repeat the fault.
-func hasCommand(a advice.Advice) bool {
-	return slices.ContainsFunc(a.ListSteps(), func(s advice.Step) bool {
+func hasCommand(a advice.Text) bool {
+	return slices.ContainsFunc(layout.ListSteps(a), func(s layout.Step) bool {
 		return s.Command != "" && s.Command != "pgrun status"
 	})
 }
 
-func (f Fault) chooseNextCommand(reached []string) advice.Advice {
+func (f Fault) chooseNextCommand(reached []string) advice.Text {
 	e := f.Cause
 	switch {
 	case isDead(e):

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/status/observed"
 	"github.com/pgrun/pgrun/internal/status/record"
@@ -19,7 +19,7 @@ func (s *scene) silenceLeader() {
 	s.changeViews(func(v *observed.Cluster) { v.IsLockFresh = true })
 	f := runner.Finding{Code: fault.ServiceHangs, Layer: runner.LayerDatabase, Kind: runner.FaultDown}.
 		Cure("silent", advice.Say("if this lasts, ").RunOn("db1", "sudo systemctl restart patroni"))
-	s.faults = list(newFault("db1", rolePatroni, f.Text, f))
+	s.faults = list(newFault("db1", rolePatroni, f.String(), f))
 }
 
 func (s *scene) dropLeader() { s.balancers["lb1"] = observed.Balancer{Reads: members[1:]} }
@@ -147,7 +147,7 @@ func TestAStoppedReplicaHidesNoOutage(t *testing.T) {
 }
 
 func TestEveryFaultHasACommand(t *testing.T) {
-	cured := func(cure advice.Advice) []runner.Event {
+	cured := func(cure advice.Text) []runner.Event {
 		return list(NewEvent("db1", runner.Finding{Code: fault.SlotLost}.Cure("lost", cure)))
 	}
 	for want, events := range map[string][]runner.Event{

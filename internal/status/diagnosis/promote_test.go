@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/status/observed"
 	"github.com/pgrun/pgrun/internal/status/record"
@@ -15,7 +15,7 @@ func TestFailoverIsAdvisedForALeaderThatDoesNotServe(t *testing.T) {
 	stop := func(host string, code fault.Code, stops runner.Ability) func(*scene) {
 		f := runner.Finding{Code: code, Layer: runner.LayerDatabase, Kind: runner.FaultCause, Stops: stops}.
 			Cure(string(code), advice.Say("repair it"))
-		return func(s *scene) { s.faults = append(s.faults, newFault(host, rolePatroni, f.Text, f)) }
+		return func(s *scene) { s.faults = append(s.faults, newFault(host, rolePatroni, f.String(), f)) }
 	}
 	hang := stop("db1", fault.PostgresHangs, runner.Writes)
 	block := func(s *scene) { s.dropLeader(); s.faults = list(breakLink("lb1", "db1", 8008)) }

@@ -3,7 +3,7 @@ package diagnosis
 import (
 	"slices"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/status/observed"
 	"github.com/pgrun/pgrun/runner"
@@ -22,7 +22,7 @@ func FindBrokenPromises(layout observed.Layout, events []runner.Event, queried [
 		return nil
 	}
 	leader, _ := v.findLeader()
-	report := func(code fault.Code, what string, verdict runner.Verdict, cure advice.Advice) {
+	report := func(code fault.Code, what string, verdict runner.Verdict, cure advice.Text) {
 		if verdict.State != runner.VerdictNo {
 			return
 		}
@@ -51,7 +51,7 @@ func (v views) areReadsPromised() bool {
 	return !slices.ContainsFunc(v.layout.Balancers, func(host string) bool { return v.balancers[host].MayRejectReads })
 }
 
-func (v views) adviseForClients() advice.Advice {
+func (v views) adviseForClients() advice.Text {
 	if v.layout.HasVirtualIP && len(v.holders) == 0 {
 		return advice.Say("if a host that has left the inventory still has the address, stop keepalived or Pacemaker " +
 			"there; then ").Run("site.yml")

@@ -3,7 +3,7 @@ package observed
 import (
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 )
 
@@ -26,5 +26,5 @@ type SessionState struct {
 	Start         time.Time // of the holder's connection
 	What          string
 	Detail, Harm  string
-	Advice        advice.Advice
+	Advice        advice.Text
 }

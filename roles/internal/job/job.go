@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
@@ -23,7 +24,7 @@ type Job struct {
 	Name string // of the step that waits
 	What string // "the backup"
 	// Advice says how to join or stop work that a run leaves. It is "" for work that ends with the run.
-	Advice string
+	Advice advice.Text
 	// IsServer is set if the work is the unit's start, after which the unit stays active.
 	IsServer bool
 	// Command starts a transient unit without waiting for it. It is nil for a unit that has a file.
@@ -102,7 +103,7 @@ func (j *Job) Follow(ctx context.Context, t *runner.Target) error {
 	err := t.Ensure(ctx, modules.Always(j.Name,
 		modules.Change{Summary: j.What + " runs in " + j.Unit, Waits: true, Deadline: gauge.Deadline, Apply: j.Await,
 			Label: modules.VerbWait.Of("for " + j.What + " to finish")}))
-	if ctx.Err() == nil || j.Advice == "" {
+	if ctx.Err() == nil || len(j.Advice) == 0 {
 		return err
 	}
 	if isRunning, _ := j.IsRunning(context.WithoutCancel(ctx), t); isRunning {
@@ -169,7 +170,7 @@ func (j *Job) explainStandstill(ctx context.Context, r modules.Reader, err error
 		cause = journald.Quote(ctx, r, j.Unit, j.began)
 	}
 	err = fmt.Errorf("%w: %s", err, cause)
-	if j.Advice == "" {
+	if len(j.Advice) == 0 {
 		return err
 	}
 	return modules.Hint(err, "%s has not been stopped: %s", j.What, j.Advice)

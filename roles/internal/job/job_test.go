@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
@@ -22,7 +23,7 @@ func startJob(t *testing.T, moves time.Duration) (*job.Job, *fake.Host) {
 	h, began := fake.New(), time.Now()
 	h.SetUnit(modules.Unit{Name: "work"})
 	j := &job.Job{
-		Unit: "work", What: "the work", Advice: "run this again",
+		Unit: "work", What: "the work", Advice: advice.Say("run this again"),
 		Gauge: func(context.Context, modules.Reader) (gauge.Reading, error) {
 			return gauge.Reading{What: "work", Unit: "files", Done: int64(min(time.Since(began), moves).Seconds())}, nil
 		},

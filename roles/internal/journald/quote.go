@@ -9,7 +9,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -58,16 +58,16 @@ func Capitalize(text string) string {
 const Server = "postgresql"
 
 // NoCure returns the advice that follows a quotation if pgrun has nothing better.
-func NoCure(host, unit string) advice.Advice {
+func NoCure(host, unit string) advice.Text {
 	return advice.Say("pgrun knows no fix for this; ").Add(More(host, unit))
 }
 
 // More returns the clause that tells where the rest of a unit's log is. Use it only beside a quotation.
-func More(host, unit string) advice.Advice {
+func More(host, unit string) advice.Text {
 	if service := serviceOf(unit); service != "" {
-		return advice.Advice{}.Command("logs", "-l", host, "--service", service).Say(" shows more")
+		return advice.Command("logs", "-l", host, "--service", service).Say(" shows more")
 	}
-	return advice.Advice{}.CommandOn(host, "sudo journalctl -u "+strings.TrimSuffix(unit, ".service")).Say(" shows more")
+	return advice.Text{}.CommandOn(host, "sudo journalctl -u "+strings.TrimSuffix(unit, ".service")).Say(" shows more")
 }
 
 // serviceOf returns the name by which `pgrun logs` knows a unit, or "" if it does not read that unit.
@@ -164,11 +164,10 @@ func parseLine(line string) (string, severity) {
 	return Clean(lineNoise.ReplaceAllString(linePrefix.ReplaceAllString(line, ""), "")), level
 }
 
-// Clean makes a host's words fit into a message: one short line without control characters. Backticks become
-// apostrophes, because in a message they mark a command that pgrun advises.
+// Clean makes a host's words fit into a message: one short line without control characters.
 func Clean(text string) string {
 	words := strings.FieldsFunc(text, func(c rune) bool { return unicode.IsSpace(c) || !unicode.IsPrint(c) })
-	text = strings.ReplaceAll(strings.Join(words, " "), "`", "'")
+	text = strings.Join(words, " ")
 	if runes := []rune(text); len(runes) > maxLineLength {
 		return string(runes[:maxLineLength]) + "..."
 	}

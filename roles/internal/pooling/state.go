@@ -1,7 +1,7 @@
 package pooling
 
 import (
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/status/pgcodes"
 )
 
@@ -9,13 +9,13 @@ import (
 const UseDirect = "the direct address, which has no pool"
 
 // AdviseReconnect returns the command that clears the pools' sessions, followed by how to prevent the fault.
-func AdviseReconnect(prevention string) advice.Advice {
+func AdviseReconnect(prevention string) advice.Text {
 	return advice.Say("to replace the pool's connections without interrupting a transaction, ").Run("reconnect.yml").
 		Say("; to prevent this, " + prevention)
 }
 
 // AdviseByCause explains how the pool has caused an error, and what to do.
-func AdviseByCause(c pgcodes.PoolCause) advice.Advice {
+func AdviseByCause(c pgcodes.PoolCause) advice.Text {
 	const orDirect, settings = ", or " + UseDirect, "use the driver's settings for a pool (connect --driver)"
 	var cause, prevention string
 	switch c {

@@ -5,20 +5,20 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // Command returns "`COMMAND` on HOST" for statements without characters that a shell expands in double quotes.
-func Command(server runner.Peer, statements ...string) advice.Advice {
-	return advice.Advice{}.CommandOn(server.Name,
+func Command(server runner.Peer, statements ...string) advice.Text {
+	return advice.Text{}.CommandOn(server.Name,
 		fmt.Sprintf(`sudo -u postgres psql -p %d -c "%s"`, Port(server), strings.Join(statements, `" -c "`)))
 }
 
 // Run returns "run `COMMAND` on HOST". See Command.
-func Run(server runner.Peer, statements ...string) advice.Advice {
+func Run(server runner.Peer, statements ...string) advice.Text {
 	return advice.Say("run ").Add(Command(server, statements...))
 }
 
@@ -46,7 +46,7 @@ type Sessions struct {
 var safeName = regexp.MustCompile(`^[A-Za-z0-9_.@-]*$`)
 
 // AdviseEnd returns the advice that ends the sessions, and says what that costs.
-func (s Sessions) AdviseEnd() advice.Advice {
+func (s Sessions) AdviseEnd() advice.Text {
 	if !safeName.MatchString(s.Role + s.Database) {
 		list := Command(s.Server, "SELECT pid, usename, datname, state FROM pg_catalog.pg_stat_activity")
 		return advice.Say("find them with ").Add(list).Say("; end them with pg_terminate_backend")

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/roles/internal/pgtext"
 	"github.com/pgrun/pgrun/runner"
@@ -21,7 +21,7 @@ type Login struct {
 }
 
 // Run returns "run `COMMAND` on HOST". A shell expands nothing in the statements.
-func (l Login) Run(statements ...string) advice.Advice {
+func (l Login) Run(statements ...string) advice.Text {
 	command := fmt.Sprintf("sudo -u postgres psql -p %d", Port(l.Server))
 	name := cmp.Or(l.Database, "postgres")
 	switch encoded := escapeBytes(name, "%"); {
@@ -43,7 +43,7 @@ func (l Login) Run(statements ...string) advice.Advice {
 }
 
 // RunIn is Login.Run for an ordinary connection to a database.
-func RunIn(server runner.Peer, database string, statements ...string) advice.Advice {
+func RunIn(server runner.Peer, database string, statements ...string) advice.Text {
 	return Login{Server: server, Database: database}.Run(statements...)
 }
 
@@ -78,13 +78,13 @@ type Session struct {
 }
 
 // AdviseEnd returns "run `COMMAND` on HOST", which ends the session unless it has gone on to another transaction.
-func (s Session) AdviseEnd() advice.Advice {
+func (s Session) AdviseEnd() advice.Text {
 	const statement = "SELECT pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_activity WHERE "
 	return s.Run(statement + s.formatCondition())
 }
 
 // AdviseCancel is like AdviseEnd, but only cancels the statement.
-func (s Session) AdviseCancel() advice.Advice {
+func (s Session) AdviseCancel() advice.Text {
 	const statement = "SELECT pg_catalog.pg_cancel_backend(pid) FROM pg_catalog.pg_stat_activity WHERE "
 	return s.Run(statement + s.formatCondition())
 }

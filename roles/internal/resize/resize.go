@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/internal/hostcmd/memory"
@@ -82,6 +82,6 @@ func AddStatus(ctx context.Context, o *runner.Observer, status *runner.Status) {
 		status.AddFindings(f.Cure(what, advice.Say("lower any memory settings in the inventory, then ").Run("site.yml")).
 			Explain("Until then, Patroni starts with lower memory settings, and the host boots without huge pages."))
 	case configured > 0 && memory.IsSmaller(configured, MeasureMemory(ctx, o)):
-		status.Notes = append(status.Notes, runner.Note{Subject: "memory", Text: what + "; site.yml resizes it"})
+		status.Notes = append(status.Notes, runner.Note{Subject: "memory", Text: advice.Say(what + "; site.yml resizes it")})
 	}
 }

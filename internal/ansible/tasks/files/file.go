@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -81,8 +82,8 @@ func (m *file) Run(ctx context.Context, c *module.Call) (module.Outcome, error) 
 // reportFailure describes the path in a failed result, where failed_when may look at its state.
 func (m *file) reportFailure(ctx context.Context, j job, out *fileResult, err error) error {
 	out.Result, out.Path = module.Result{Failed: true, Msg: err.Error()}, string(m.Path)
-	if hinted, ok := errors.AsType[*modules.HintError](err); ok {
-		out.Msg += "; " + hinted.Hint
+	if p := advice.From(err); p.IsHint {
+		out.Msg += "; " + p.Advice().String()
 	}
 	out.Placed, out.State = j.pathAttributes(ctx, out.Path)
 	switch m.State {

@@ -8,11 +8,12 @@ import (
 	"slices"
 	"strconv"
 
+	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/run/wire"
-	"github.com/pgrun/pgrun/runner"
-	"gopkg.in/yaml.v3"
 )
 
 // The positions within a task: the barrier before it, its included tasks, and the barrier after it.
@@ -144,7 +145,7 @@ func (s *step) waitAtBarrier(ctx context.Context, m tasks.Meeting) (*tasks.Met, 
 		return nil, err
 	}
 	if met.Stopped {
-		return nil, &runner.FailureError{Kind: runner.KindInterrupted, Err: errors.New("the run was stopped")}
+		return nil, advice.KindInterrupted.Wrap(errors.New("the run was stopped"))
 	}
 	s.acceptSupplies(met)
 	return met, nil

@@ -9,12 +9,14 @@ import (
 	"strings"
 	"time"
 
+	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
-	"gopkg.in/yaml.v3"
 )
 
 // outputLines is the number of output lines shown for a failed command.
@@ -51,8 +53,8 @@ func errorOutcome(err error) tasks.Outcome {
 	if exit, ok := errors.AsType[*modules.ExitError](err); ok {
 		value.Set(value.Set(outcome.Result.Node, "rc", value.Int(exit.Code)), "stderr", value.Text(exit.Stderr))
 	}
-	if hint, ok := errors.AsType[*modules.HintError](err); ok {
-		outcome.Why = hint.Hint
+	if p := advice.From(err); p.IsHint {
+		outcome.Why = p.Advice().String()
 	}
 	return outcome
 }
@@ -206,7 +208,7 @@ func (s *step) reportOutcome(o tasks.Outcome) error {
 		return nil
 	}
 	reported := s.Engine.Failure(s.errorOf(o))
-	event.Why, event.Output = "", strings.TrimSpace(reported.Error+"\n"+reported.Output)
+	event.Why, event.Output = "", strings.TrimSpace(reported.Error()+"\n"+reported.Output)
 	switch {
 	case s.ignore:
 		event.Output = "failed, and ignored: " + event.Output

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 )
@@ -58,7 +59,7 @@ func (b *Bundle) readContents() (contents, error) {
 	}
 	info, err := ReadInfo(b.dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return contents{}, fmt.Errorf("%s is not a bundle, since it has no %s: make one with %s",
+		return contents{}, advice.Errorf("%s is not a bundle, since it has no %s: make one with %s",
 			b.dir, bundle.InfoFile, bundle.FormatCommand(b.dir))
 	}
 	if err != nil {
@@ -66,7 +67,7 @@ func (b *Bundle) readContents() (contents, error) {
 	}
 	index, err := readIndex(b.dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return contents{}, fmt.Errorf("the bundle %s is not complete, since it has no file %s: continue it with %s",
+		return contents{}, advice.Errorf("the bundle %s is not complete, since it has no file %s: continue it with %s",
 			b.dir, bundle.IndexFile, bundle.FormatCommand(b.dir))
 	}
 	if err != nil {
@@ -140,7 +141,7 @@ func (b *Bundle) verifyFiles() error {
 }
 
 func (b *Bundle) explainDamage(err error) error {
-	return fmt.Errorf("the bundle %s is damaged (%w): copy that file again from where the bundle was made, or run %s",
+	return advice.Errorf("the bundle %s is damaged (%w): copy that file again from where the bundle was made, or run %s",
 		b.dir, err, bundle.FormatCommand(b.dir))
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
@@ -108,11 +109,12 @@ func TestLostHistoryAdvisesABackupFirst(t *testing.T) {
 	h := hostWithSegments(segmentRange{1, 0, 4, 7}, segmentRange{3, 0, 8, 9})
 	s, from := stanzaWithBackup()
 	err := s.RefuseLostHistory(t.Context(), h, Client{Stanza: "orders"}, from, 0)
-	refusal, isRefused := errors.AsType[*runner.Refusal](err)
+	refusal, isRefused := errors.AsType[*advice.Problem](err)
 	if !isRefused {
 		t.Fatal(err)
 	}
-	if !strings.Contains(refusal.Steps[0], "pgrun backup.yml") || !strings.Contains(err.Error(), "former backup host") {
+	if !strings.Contains(refusal.Steps[0].String(), "pgrun backup.yml") || !strings.Contains(err.Error(),
+		"former backup host") {
 		t.Error(err)
 	}
 }

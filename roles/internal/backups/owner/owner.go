@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
@@ -86,7 +87,7 @@ func (c *Cluster) Stopped(t *runner.Target) modules.Until {
 
 // FindRisk checks once, without waiting. It refuses if the cluster is seen to have a primary, or archives WAL. If only
 // its addresses respond, it returns that as a risk which the operator may accept.
-func (c *Cluster) FindRisk(ctx context.Context, r modules.Reader, t *runner.Target) (*runner.Refusal, error) {
+func (c *Cluster) FindRisk(ctx context.Context, r modules.Reader, t *runner.Target) (*advice.Problem, error) {
 	found := c.probeHosts(ctx, r, t.View)
 	if err := c.refuseRunning(ctx, r, t.View, found); err != nil {
 		return nil, err
@@ -126,7 +127,7 @@ func (c *Cluster) refuseRunning(ctx context.Context, r modules.Reader, v *runner
 	return nil
 }
 
-func (c *Cluster) respondingRisk(v *runner.View, found []probeResult) *runner.Refusal {
+func (c *Cluster) respondingRisk(v *runner.View, found []probeResult) *advice.Problem {
 	responding := c.listHosts(found, hostResponds)
 	if responding == "" {
 		return nil
@@ -145,7 +146,7 @@ func (c *Cluster) listHosts(found []probeResult, state probeResult) string {
 	return strings.Join(addresses, ", ")
 }
 
-func takeoverRefusal(v *runner.View, sign string) *runner.Refusal {
+func takeoverRefusal(v *runner.View, sign string) *advice.Problem {
 	return runner.Refusing("the repository belongs to a cluster %s that runs on other hosts", v.Cluster).
 		Because("%s. The inventory's hosts would take over the repository, and a later restore of the running cluster "+
 			"would get the wrong data", sign).

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/service/naming"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/procedure/rebuildetcd/rebuildstate"
@@ -47,7 +48,7 @@ type Decision struct {
 	InitialCluster string // set for the verdicts Found and Join
 	Why            string
 
-	refusal *runner.Refusal // the structured form of Why
+	refusal *advice.Problem // the structured form of Why
 	// isCommon marks a refusal that the other members reach too, once they have seen this host.
 	isCommon bool
 }
@@ -231,17 +232,17 @@ func refuseDatabases(host string) Decision {
 		Next("or, to rebuild etcd and start the member with the newest data first, run %s", rebuildstate.Command()))
 }
 
-func commonRefusal(r *runner.Refusal) Decision {
+func commonRefusal(r *advice.Problem) Decision {
 	d := refusalDecision(r)
 	d.isCommon = true
 	return d
 }
 
-func refusalDecision(r *runner.Refusal) Decision {
+func refusalDecision(r *advice.Problem) Decision {
 	return Decision{Verdict: refuse, Why: r.Error(), refusal: r}
 }
 
-func (q Question) waitOrRefuse(r *runner.Refusal) Decision {
+func (q Question) waitOrRefuse(r *advice.Problem) Decision {
 	if q.timedOut {
 		return refusalDecision(r)
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
@@ -21,7 +22,8 @@ type Backlog struct {
 	Slack time.Duration
 	Floor int64 // so much is small even if it does not move
 	// Harm is what would happen without the wait, and Advice what to do about a backlog that does not shrink.
-	Harm, Advice string
+	Harm   string
+	Advice advice.Text
 }
 
 const (
@@ -180,5 +182,5 @@ func (t *trend) refuseUnlessShrinking(ctx context.Context) error {
 	return runner.Refusing("the %s does not shrink", t.now.What).
 		Because("%s. It is %s, and %s are done while %s are added", cmp.Or(t.Harm, "clients would wait for it"),
 			t.now.Amount(), formatRate(t.now.Done-from.Done), formatRate(t.now.Total-from.Total)).
-		Next("%s", cmp.Or(t.Advice, "see `pgrun status`; or run this again when clients write less"))
+		Advise(t.Advice.Or(advice.Format("see `pgrun status`; or run this again when clients write less")))
 }

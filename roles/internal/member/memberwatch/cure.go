@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"path"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
@@ -20,17 +20,17 @@ import (
 var lockFile = regexp.MustCompile(`^[\w./-]*(?:\.s\.PGSQL\.\d+\.lock|postmaster\.pid)$`)
 
 // withCure adds to an error the code and the advice with which the status reports it.
-func withCure(code fault.Code, err error, cure advice.Advice) error {
+func withCure(code fault.Code, err error, cure advice.Text) error {
 	return observe.Hint(runner.Finding{Code: code}, err, cure)
 }
 
 // AdviseReinit returns the cure for a member whose data is of no use.
-func AdviseReinit(host string) advice.Advice {
+func AdviseReinit(host string) advice.Text {
 	return advice.Say("to reinitialize it from the leader, ").Run("reinit.yml", "-e", "host="+host)
 }
 
 // adviseStart returns the cure for the messages with which the server has refused to start.
-func (m Member) adviseStart(ctx context.Context, r modules.Reader, logged []string) advice.Advice {
+func (m Member) adviseStart(ctx context.Context, r modules.Reader, logged []string) advice.Text {
 	host := m.View.Host.Name
 	for _, text := range logged {
 		for _, name := range hostlog.ListQuoted(text) {
@@ -95,7 +95,7 @@ func addDetail(err error, separator, detail string) error {
 }
 
 // Describe returns an error of this package as a finding, with the given advice.
-func Describe(f runner.Finding, err error, cure advice.Advice) runner.Finding {
+func Describe(f runner.Finding, err error, cure advice.Text) runner.Finding {
 	if e, has := errors.AsType[detailedError](err); has {
 		return f.Cure(e.headline, cure).Explain("%s", journald.Capitalize(e.detail))
 	}
@@ -106,7 +106,7 @@ func Describe(f runner.Finding, err error, cure advice.Advice) runner.Finding {
 func FromError(class runner.Finding, err error) runner.Finding {
 	f := observe.FromError(class, err)
 	if _, has := errors.AsType[detailedError](err); has {
-		return Describe(f, err, f.Advice)
+		return Describe(f, err, f.Advice())
 	}
 	return f
 }

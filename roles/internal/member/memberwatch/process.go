@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/host/postmaster"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -25,7 +25,7 @@ func IsSuspended(ctx context.Context, r modules.Reader, pid int) bool {
 }
 
 // AdviseContinue returns the cure for a suspended process.
-func (m Member) AdviseContinue(pid int) advice.Advice {
+func (m Member) AdviseContinue(pid int) advice.Text {
 	return advice.Say(fmt.Sprintf("to continue process %d, which a signal has stopped, ", pid)).
 		RunOn(m.View.Host.Name, fmt.Sprintf("sudo -u postgres kill -CONT %d", pid))
 }

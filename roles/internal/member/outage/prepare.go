@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
@@ -82,22 +83,22 @@ const archiveStep = "the archiver has caught up"
 // NamedSuccessor returns the replica that switchover.yml's -e to names, or "".
 func NamedSuccessor(o *runner.Observer) string { return o.Given["to"] }
 
-func adviseForce(o *runner.Observer) string {
-	command := "pgrun switchover.yml -e force=true"
+func adviseForce(o *runner.Observer) advice.Text {
+	args := []string{"switchover.yml", "-e", "force=true"}
 	if to := NamedSuccessor(o); to != "" {
-		command += " -e to=" + to
+		args = append(args, "-e", "to="+to)
 	}
-	return "repair the archive if it has a fault in `pgrun status`; or wait until clients write less; " +
-		"or, to accept a gap in the archive, run `" + command + "`"
+	return advice.Format("repair the archive if it has a fault in `pgrun status`; or wait until clients write less; " +
+		"or, to accept a gap in the archive, ").Run(args...)
 }
 
 // listArchive returns the archiver's backlog if this host is a primary.
-func listArchive(ctx context.Context, o *runner.Observer, advice string) []handover.Backlog {
+func listArchive(ctx context.Context, o *runner.Observer, cure advice.Text) []handover.Backlog {
 	if n, _ := rest.Of(o.Host).Node(ctx, o); n.Up() && !n.TakesWrites() {
 		return nil
 	}
 	backlog := handover.Archive(member.Paths(o.View).Data)
-	backlog.Advice = advice
+	backlog.Advice = cure
 	return []handover.Backlog{backlog}
 }
 
@@ -114,7 +115,7 @@ func (out *Outage) AcceptRisks(ctx context.Context, t *runner.Target) error {
 	if backup, _ := handover.WaitForBackup(member.Server(t.View)).Check(ctx, t); backup != nil {
 		risks.Add(t.Observer, override.Force(), runner.Refusing("%s", backup.Summary))
 	}
-	archive := listArchive(ctx, t.Observer, "")
+	archive := listArchive(ctx, t.Observer, nil)
 	predictions, err := handover.Forecast(ctx, t, archive...)
 	if err != nil {
 		risks.Add(t.Observer, override.Force(), runner.Refusing("%w", err))
@@ -139,7 +140,7 @@ func (out *Outage) PrepareRestart(ctx context.Context, t *runner.Target) error {
 	_ = member.Server(t.View).Query(ctx, t, "postgres", readArchiverFails, nil, &fails) // the checkpoint reports it
 	var archive []handover.Backlog
 	if !fails {
-		archive = listArchive(ctx, t.Observer, "")
+		archive = listArchive(ctx, t.Observer, nil)
 	}
 	if err := t.Ensure(ctx, handover.Wait(archiveStep, archive...), Checkpoint(t, &out.writing)); err != nil {
 		return err

@@ -127,7 +127,7 @@ func (k Kit) UntilPaused() modules.Until {
 			}
 		}
 		if own := k.target.Host.Name; !snapshot.Nodes[own].TakesWrites() {
-			return "", runner.Refuse("%s is no longer the leader", own)
+			return "", runner.Refusing("%s is no longer the leader", own)
 		}
 		return "", nil
 	}

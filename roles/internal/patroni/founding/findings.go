@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/roles/etcd/api"
@@ -70,7 +70,7 @@ func (g Guard) FindForeignData(ctx context.Context, o *runner.Observer, paths po
 }
 
 // refuseDamagedData advises to reinitialize the member only if there is a leader to copy.
-func (g Guard) refuseDamagedData(ctx context.Context, o *runner.Observer, paths postgres.Paths) *runner.Refusal {
+func (g Guard) refuseDamagedData(ctx context.Context, o *runner.Observer, paths postgres.Paths) *advice.Problem {
 	refusal := runner.Refusing("%s/global/pg_control on %s is damaged", paths.Data, o.Host.Name).
 		Because("its CRC or its size is wrong, so PostgreSQL cannot start")
 	lock, _, _ := api.Of(o.View, o.Get).Get(ctx, []byte(g.Namespace+"/"+o.Cluster+"/leader")) // unknown counts as none
@@ -82,7 +82,7 @@ func (g Guard) refuseDamagedData(ctx context.Context, o *runner.Observer, paths 
 }
 
 // RefuseOtherCluster returns the refusal of data with the system identifier here, in a cluster that has there.
-func RefuseOtherCluster(v *runner.View, paths postgres.Paths, here, there string) *runner.Refusal {
+func RefuseOtherCluster(v *runner.View, paths postgres.Paths, here, there string) *advice.Problem {
 	command := "sudo systemctl stop patroni"
 	for _, dir := range []string{paths.Data, paths.WAL} {
 		if dir != "" {

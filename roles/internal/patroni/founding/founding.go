@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
@@ -102,7 +103,7 @@ func (g Guard) refuseUnknownData(ctx context.Context, t *runner.Target, here str
 
 // adviseLostEtcd adds advice for the case that a host holds data but etcd has no record of the cluster. The where
 // argument is inserted after "move it away" to say which hosts are meant.
-func adviseLostEtcd(r *runner.Refusal, where string) error {
+func adviseLostEtcd(r *advice.Problem, where string) error {
 	return r.Next("if etcd's data was lost, to start the member with the newest data first, run %s",
 		rebuildstate.Command()).
 		Next("or, if this data is not needed, move it away%s and run again", where)

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/service/naming"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
@@ -113,9 +113,6 @@ func (g Gate) synchronousFindings(cluster rest.Cluster, snapshot rest.Snapshot) 
 	return nil
 }
 
-// ResumeByForce is the command that ends a pause in which the leader was lost.
-const ResumeByForce = "`pgrun resume.yml -e force=true`"
-
 // PausedWithoutLeader reports a pause that keeps the cluster from getting a leader.
 func PausedWithoutLeader(snapshot rest.Snapshot) []runner.Finding {
 	paused := false
@@ -143,7 +140,7 @@ func (g Gate) LacksStandby(cluster rest.Cluster) bool {
 		!slices.ContainsFunc(cluster.Members, rest.Member.Synchronous)
 }
 
-func (g Gate) noStandby(leader string) (what string, cure advice.Advice) {
+func (g Gate) noStandby(leader string) (what string, cure advice.Text) {
 	if g.ModeOff {
 		return "synchronous_mode is off, but the inventory enables it", advice.Run("site.yml")
 	}
@@ -170,7 +167,7 @@ func (g Gate) memberFindings(name string, cluster rest.Cluster, snapshot rest.Sn
 	if n.State == "stopped" { // also Patroni's state during a crash recovery or pg_rewind
 		return append(findings, down.With("PostgreSQL of "+name+" accepts no connections"))
 	}
-	if behind := g.whyBehind(down, m, cluster, snapshot.Senders()); behind.Text != "" {
+	if behind := g.whyBehind(down, m, cluster, snapshot.Senders()); len(behind.What) > 0 {
 		behind.Broken, behind.Hosts = down.Broken && !m.Streams(snapshot.Senders()), []string{name, cluster.Leader()}
 		findings = append(findings, behind)
 	}
@@ -197,7 +194,7 @@ func (g Gate) whyBehind(f runner.Finding, m rest.Member, cluster rest.Cluster, s
 // agree.
 func (g Gate) Leader(snapshot rest.Snapshot) (name, refused string) {
 	name, f := g.findLeader(snapshot)
-	return name, f.Text
+	return name, f.String()
 }
 
 // findLeader returns the leader, or else "" and why there is none.
@@ -222,7 +219,7 @@ func (g Gate) findLeader(snapshot rest.Snapshot) (name string, f runner.Finding)
 	if name != "" && !slices.Contains(g.Members, name) && !strings.Contains(name, " and ") {
 		extra := DescribeExtraMember(name)
 		f.Code, f.Object = extra.Code, extra.Object
-		return "", f.Cure(extra.What, extra.Advice).
+		return "", f.Cure(extra.What.String(), extra.Advice()).
 			Explain("%s is the leader, but no balancer routes to it.", naming.Shown(name))
 	}
 	if _, ok := snapshot.Nodes[name]; !ok {
@@ -237,7 +234,7 @@ func (g Gate) findLeader(snapshot rest.Snapshot) (name string, f runner.Finding)
 	return name, f
 }
 
-func whyNotQuiet(cluster rest.Cluster, cancel advice.Advice) (findings []runner.Finding) {
+func whyNotQuiet(cluster rest.Cluster, cancel advice.Text) (findings []runner.Finding) {
 	if cluster.Pause {
 		findings = append(findings, runner.Finding{Code: fault.PatroniPaused}.Cure("Patroni is paused",
 			advice.Say("find out who paused it and why, then ").Run("resume.yml")))
@@ -252,15 +249,15 @@ func whyNotQuiet(cluster rest.Cluster, cancel advice.Advice) (findings []runner.
 const Patronictl = "sudo patronictl -c /etc/patroni/config.yml"
 
 // CancelAdvice says how to cancel a cluster's scheduled "switchover" or "restart".
-func CancelAdvice(cluster, what string) string {
-	return "to cancel it, run `" + formatCancel(cluster, what) + "`"
+func CancelAdvice(cluster, what string) advice.Text {
+	return advice.Format("to cancel it, run `%s`", formatCancel(cluster, what))
 }
 
 func formatCancel(cluster, what string) string {
 	return fmt.Sprintf("%s flush --force %s %s", Patronictl, naming.Handle(cmp.Or(cluster, "CLUSTER")), what)
 }
 
-func adviseCancel(host, cluster, what string) advice.Advice {
+func adviseCancel(host, cluster, what string) advice.Text {
 	return advice.Say("wait for it, or, to cancel it, ").RunOn(host, formatCancel(cluster, what))
 }
 
@@ -288,7 +285,7 @@ func (g Gate) entryFindings(m rest.Member, cluster string) (findings []runner.Fi
 
 // Behind returns why a replica has not caught up with its leader, or "" if it has.
 func Behind(m, leader rest.Member, senders []rest.Sender) string {
-	return describeBehind(runner.Finding{Code: fault.ReplicaLag}, "", m, leader, senders).Text
+	return describeBehind(runner.Finding{Code: fault.ReplicaLag}, "", m, leader, senders).String()
 }
 
 // describeBehind gives f a text that begins with subject, if a replica has not caught up.
@@ -341,7 +338,7 @@ func Refuse(refusals []string) error {
 	if len(refusals) == 0 {
 		return nil
 	}
-	return runner.Refuse("%s", strings.Join(refusals, "; "))
+	return runner.Refusing("%s", strings.Join(refusals, "; "))
 }
 
 // unreachableFindings returns one finding for the members that did not respond, and another for the members that cannot

@@ -1,10 +1,9 @@
 package health
 
 import (
-	"cmp"
 	"slices"
-	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -13,17 +12,14 @@ func RefuseFindings(findings []runner.Finding) error {
 	if len(findings) == 0 {
 		return nil
 	}
-	var sentences, steps []string
+	refusal := runner.Refusing("%s", findings[0].What)
+	var sentences []advice.Text
 	for _, f := range findings {
-		sentences = append(sentences, "Also, "+cmp.Or(f.What, f.Text))
-		if detail := strings.TrimSuffix(f.Detail, "."); detail != "" && !slices.Contains(sentences, detail) {
+		sentences = append(sentences, advice.Say("Also, ").Add(f.What))
+		if detail := f.Why.TrimSuffix("."); !slices.ContainsFunc(sentences, detail.Equal) {
 			sentences = append(sentences, detail)
 		}
-		if step := f.Advice.String(); step != "" && !slices.Contains(steps, step) {
-			steps = append(steps, step)
-		}
+		refusal = refusal.Advise(f.Steps...)
 	}
-	refusal := runner.Refusing("%s", cmp.Or(findings[0].What, findings[0].Text))
-	refusal.Why, refusal.Steps = strings.Join(sentences[1:], ". "), steps
-	return refusal
+	return refusal.Because("%s", advice.Join(sentences[1:], ". "))
 }

@@ -3,7 +3,7 @@ package health
 import (
 	"fmt"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/service/naming"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
@@ -33,7 +33,7 @@ func (d Removal) Findings() []runner.Finding {
 	if !ok {
 		return []runner.Finding{f.Cure("the REST API does not respond on any remaining host", status)}
 	}
-	refusals := whyNotQuiet(cluster, advice.Say("wait for it, or, "+CancelAdvice("", "switchover")))
+	refusals := whyNotQuiet(cluster, advice.Say("wait for it, or, ").Add(CancelAdvice("", "switchover")))
 	departing := naming.Shown(d.Departing)
 	leader := cluster.Leader()
 	if leader == "" {

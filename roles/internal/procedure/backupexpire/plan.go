@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/pg/walindex"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
@@ -129,7 +130,7 @@ func (p plan) warnOfLosses(t *runner.Target) {
 }
 
 // findDamageRisk returns a refusal if only damaged backups would stay in place of a sound one, or else nil.
-func (p plan) findDamageRisk() *runner.Refusal {
+func (p plan) findDamageRisk() *advice.Problem {
 	isSound := func(b repo.Backup) bool { return !b.Error }
 	sound := filterBackups(p.deleted, isSound)
 	if len(sound) == 0 || slices.ContainsFunc(p.kept, isSound) {

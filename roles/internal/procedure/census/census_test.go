@@ -8,12 +8,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/procedure/census"
 	"github.com/pgrun/pgrun/roles/internal/procedure/census/censustest"
 	"github.com/pgrun/pgrun/roles/postgres"
-	"github.com/pgrun/pgrun/runner"
 )
 
 func sampleCensus() *census.Census {
@@ -118,11 +118,12 @@ func TestLosingDataNeedsConsent(t *testing.T) {
 	must(t, census.Plan{c.LoseSlots([]string{"cdc"})}.RequireConsent(false, "orders"))
 	plan := census.Plan{c.EmptyUnlogged()}
 	must(t, plan.RequireConsent(true, "orders"))
-	refusal, refused := errors.AsType[*runner.Refusal](plan.RequireConsent(false, "orders"))
+	refusal, refused := errors.AsType[*advice.Problem](plan.RequireConsent(false, "orders"))
 	if !refused {
 		t.Fatal("not refused")
 	}
-	if !strings.HasSuffix(refusal.Why, ": public.cache in app") || !strings.Contains(refusal.Steps[0], "consent=orders") {
+	if !strings.HasSuffix(refusal.Why.String(), ": public.cache in app") || !strings.Contains(refusal.Steps[0].String(),
+		"consent=orders") {
 		t.Error(refusal)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/roles/internal/pgtext"
 )
 
@@ -36,8 +37,8 @@ func (l PreparedList) HasOlderThan(age time.Duration) bool {
 }
 
 // Advice names the transactions and the commands that end them. The list must not be empty.
-func (l PreparedList) Advice() string {
-	return fmt.Sprintf("%s. End each in its database, as its coordinator has decided: `COMMIT PREPARED %s` or "+
+func (l PreparedList) Advice() advice.Text {
+	return advice.Format("%s. End each in its database, as its coordinator has decided: `COMMIT PREPARED %s` or "+
 		"`ROLLBACK PREPARED %[2]s`", List(l.Labels()), pgtext.QuoteLiteral(l[0].GID))
 }
 
@@ -46,6 +47,6 @@ func (c *Census) KeepPrepared() Change {
 	if len(c.Prepared) == 0 {
 		return Change{}
 	}
-	return Change{Text: "these prepared transactions stay open on the new primary, where no logical slot can be " +
-		"created until they end: " + c.Prepared.Advice()}
+	return Change{Text: fmt.Sprintf("these prepared transactions stay open on the new primary, where no logical slot "+
+		"can be created until they end: %s", c.Prepared.Advice())}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
@@ -200,7 +201,7 @@ func (d Drill) runDrill(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	*d.Result = Result{began: began, broken: d.brokenPromises(what, watch.Longest, lost, t.View)}
-	t.Measured(fmt.Sprintf("%s; %d rows were acknowledged, and %s", d.describeOutage(what, watch.Longest),
+	t.Measured(advice.Format("%s; %d rows were acknowledged, and %s", d.describeOutage(what, watch.Longest),
 		watch.Rows.Acknowledged(), rowsLost(lost)), map[string]int64{
 		"outage_ms": watch.Longest.Milliseconds(), "promised_ms": promised.Milliseconds(),
 		"acknowledged": int64(watch.Rows.Acknowledged()), "lost": int64(lost),
@@ -212,11 +213,11 @@ func (d Drill) runDrill(ctx context.Context, t *runner.Target) error {
 // meanwhile, since the recovery can cause an outage too.
 func (d Drill) killAndWait(ctx context.Context, h modules.Host, t *runner.Target, watch *probe.Watch) error {
 	if len(watch.Unwatched) > 0 {
-		return errors.Join(runner.Refuse("nothing was killed, since clients cannot write through %s",
+		return errors.Join(runner.Refusing("nothing was killed, since clients cannot write through %s",
 			strings.Join(watch.Unwatched, ", ")), watch.Drop(ctx, h))
 	}
 	if err := t.Strike(ctx); err != nil {
-		return errors.Join(runner.Refuse("the drill ended before anything was measured: %w", err), watch.Drop(ctx, h))
+		return errors.Join(runner.Refusing("the drill ended before anything was measured: %w", err), watch.Drop(ctx, h))
 	}
 	what := service.Killed(t.Observer)
 	modules.Status(ctx, "%s is down; it starts again after %s", describeTarget(what, t.View), d.downtimeOf(what))
@@ -335,7 +336,7 @@ func (d Drill) closeDrill(_ context.Context, t *runner.Target) error {
 			"to see the change of leader, with the log lines that explain it, run `pgrun history`")
 	}
 	back := time.Since(d.Result.began)
-	t.Measured("everything is healthy again, "+formatMeasured(back)+" after the drill began",
+	t.Measured(advice.Say("everything is healthy again, "+formatMeasured(back)+" after the drill began"),
 		map[string]int64{"back_ms": back.Milliseconds()})
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
 	"github.com/pgrun/pgrun/modules"
@@ -186,7 +187,8 @@ func (p *participant) addDeletion(reply *importer.Reply) {
 	const what = "the copy of the earlier import is deleted, with any rows that were not replicated to the source"
 	reply.Notes = append(reply.Notes, what)
 	if !p.Check && !p.run.given.isRehearsal && !p.run.given.hasConsent {
-		reply.Obstacles = append(reply.Obstacles, importer.Obstacle{What: what, Fix: "add -e consent=" + p.Cluster})
+		reply.Obstacles = append(reply.Obstacles, importer.Obstacle{What: what, Fix: advice.Say("add -e consent=" +
+			p.Cluster)})
 	}
 }
 
@@ -209,10 +211,11 @@ func (p *participant) addPatroniRisk(ctx context.Context, reply *importer.Reply)
 	}
 	reply.Obstacles = append(reply.Obstacles, importer.Obstacle{Ignore: ignorePatroni,
 		What: "the source runs under a Patroni outside this inventory, which drops slots that it does not know",
-		Fix: "with patronictl edit-config, add ignore_slots: [{type: logical, plugin: pgoutput}], and confirm that with " +
+		Fix: advice.Say("with patronictl edit-config, add ignore_slots: [{type: logical, plugin: pgoutput}], and confirm " +
+			"that with " +
 			"-e ignore=patroni. To survive a failover of the source, add this once the copy has begun, and remove it " +
 			"before the switchover: " +
-			"slots: {" + strings.Join(slots, ", ") + "}"})
+			"slots: {" + strings.Join(slots, ", ") + "}")})
 	return nil
 }
 
@@ -238,14 +241,16 @@ func (p *participant) findMissingFiles(ctx context.Context, all []importer.Datab
 			}
 			if !has && d.Name != "postgres" {
 				list = append(list, importer.Obstacle{What: "the database " + d.Name + " needs the locale " + locale,
-					Fix: "to generate the locale, set it for a database in postgres.databases, and run `pgrun site.yml`"})
+					Fix: advice.Format("to generate the locale, set it for a database in postgres.databases, and run `pgrun " +
+						"site.yml`")})
 			}
 		}
 	}
 	missing, err := needs.MissingFiles(ctx, p, member.Major(p.View))
 	for _, what := range missing {
-		list = append(list, importer.Obstacle{What: what, Fix: "after a change of the inventory, run `pgrun site.yml`; " +
-			"or leave out what you do not need with -e exclude_extensions and -e exclude_schemas"})
+		list = append(list, importer.Obstacle{What: what, Fix: advice.Format("after a change of the inventory, run `pgrun " +
+			"site.yml`; " +
+			"or leave out what you do not need with -e exclude_extensions and -e exclude_schemas")})
 	}
 	return list, err
 }

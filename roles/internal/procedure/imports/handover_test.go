@@ -57,7 +57,7 @@ func (w *world) newHandover() handover {
 		setClosed: func(isClosed bool) error { return w.call(func() { w.arePortsClosed = isClosed }) },
 		operate: func(operation importer.Operation, way direction) error {
 			if operation == importer.ResumeReplication && w.isOpen[reverse] {
-				return runner.Refuse("it is open")
+				return runner.Refusing("it is open")
 			}
 			return w.call(func() {
 				switch operation {

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
@@ -126,26 +126,32 @@ func (p *participant) refuseObstacles(reply importer.Reply) error {
 
 // listObstacles numbers the fixes if there are several, and gives each obstacle the number of its own.
 func listObstacles(all []importer.Obstacle) error {
-	var lines, fixes, accepts []string
+	var lines, accepts []string
+	var fixes []advice.Text
+	isNumbered := slices.ContainsFunc(all, func(o importer.Obstacle) bool { return !o.Fix.Equal(all[0].Fix) })
 	for _, o := range all {
-		fixes = lists.AppendNew(fixes, o.Fix)
+		if !slices.ContainsFunc(fixes, o.Fix.Equal) {
+			fixes = append(fixes, o.Fix)
+		}
 		if o.Accept != "" {
 			accepts = append(accepts, o.Accept)
 		}
-		if slices.ContainsFunc(all, func(other importer.Obstacle) bool { return other.Fix != o.Fix }) {
-			o.What = fmt.Sprintf("(%d) %s", slices.Index(fixes, o.Fix)+1, o.What)
+		if isNumbered {
+			o.What = fmt.Sprintf("(%d) %s", slices.IndexFunc(fixes, o.Fix.Equal)+1, o.What)
 		}
 		lines = append(lines, o.What)
 	}
-	if len(fixes) > 1 {
-		for i, fix := range fixes {
-			fixes[i] = fmt.Sprintf("(%d) %s", i+1, fix)
+	refusal := runner.Refusing("%s", strings.Join(lines, "\n"))
+	for i, fix := range fixes {
+		if isNumbered {
+			fix = advice.Format("(%d) %s", i+1, fix)
 		}
+		refusal = refusal.Advise(fix)
 	}
 	if len(accepts) > 0 {
-		fixes = append(fixes, "some of this can be accepted as it is, with -e accept="+strings.Join(accepts, ","))
+		return refusal.Next("some of this can be accepted as it is, with -e accept=%s", strings.Join(accepts, ","))
 	}
-	return &runner.Refusal{What: errors.New(strings.Join(lines, "\n")), Steps: fixes}
+	return refusal
 }
 
 // announce is like refuseObstacles, and shows a check's notes as the plan.
@@ -273,7 +279,7 @@ func (p *participant) performAs(
 func (p *participant) runCopy(ctx context.Context, request importer.Request) (reply importer.Reply, err error) {
 	copying := job.Job{
 		Unit: copyUnit, Name: "the copy is complete and verified", What: "the copy",
-		Advice: "the same command joins it; to stop it before a switchover, run `pgrun import-undo.yml`",
+		Advice: advice.Format("the same command joins it; to stop it before a switchover, run `pgrun import-undo.yml`"),
 		Command: append([]string{"systemd-run", "--no-block", "--quiet", "--collect", "--unit=" + copyUnit,
 			"--description=pgrun imports databases", "--uid=" + postgres.Superuser, "--gid=" + postgres.Superuser,
 			"--property=Type=oneshot"}, program.ArgvNow(ctx, p, importer.WorkCommand(), copyDir)...),

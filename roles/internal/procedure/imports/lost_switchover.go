@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/procedure/imports/importstate"
@@ -31,7 +31,7 @@ func describeLostSwitch(plan *importstate.Plan, blocked []string) (what, detail 
 		"Both sides block connections, and this cluster may lack the last rows and sequence values."
 }
 
-func adviseOnLostSwitch() advice.Advice {
+func adviseOnLostSwitch() advice.Text {
 	return advice.Say("to open the source as it is, ").Run("import-undo.yml", "-e", "ignore=rows").
 		Say("; or, to open this cluster as it is, ").Run("import-switchover.yml", "-e", "ignore=source")
 }

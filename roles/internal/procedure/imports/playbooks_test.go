@@ -9,6 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
@@ -50,7 +51,7 @@ func (f *fakeHelper) answer(input []byte, isChange bool) (string, error) {
 	}
 	var reply importer.Reply
 	if event == f.refused {
-		reply.Obstacles = []importer.Obstacle{{What: "an obstacle", Fix: "remove it", Ignore: f.risk}}
+		reply.Obstacles = []importer.Obstacle{{What: "an obstacle", Fix: advice.Say("remove it"), Ignore: f.risk}}
 	}
 	text, err := json.Marshal(reply)
 	return string(text), err

@@ -104,7 +104,7 @@ func SourceAction(work maintenance.Work) runner.Action {
 	return runner.Action{Name: consult.SourceSlots, Do: func(ctx context.Context, t *runner.Target) error {
 		var request consult.SlotRequest
 		if err := json.Unmarshal([]byte(t.Given[consult.SourceSlots]), &request); err != nil {
-			return runner.Refuse("only an import from this cluster can run %s", consult.SourceSlots)
+			return runner.Refusing("only an import from this cluster can run %s", consult.SourceSlots)
 		}
 		k := newSlotKeeper(t, work, importer.Forward, request.Databases)
 		isLeader := rest.Of(t.Host).TakesWrites(ctx, t)

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
@@ -70,10 +70,11 @@ func (r *statusReport) addImport(ctx context.Context, isPrimary bool, blocked []
 }
 
 func (r *statusReport) addNote(text string, figures gauge.Figures) {
-	r.status.Notes = append(r.status.Notes, runner.Note{Subject: importstate.Name, Text: text, Figures: figures})
+	r.status.Notes = append(r.status.Notes, runner.Note{Subject: importstate.Name, Text: advice.Say(text),
+		Figures: figures})
 }
 
-func (r *statusReport) addFault(code fault.Code, database, what, detail string, fix advice.Advice) {
+func (r *statusReport) addFault(code fault.Code, database, what, detail string, fix advice.Text) {
 	f := runner.Finding{Code: code, Object: journald.Clean(database), Kind: runner.FaultCause}
 	if code == fault.ImportSubscriptionFailing || code == fault.ImportRollbackFailing {
 		f.Settles = 15 * time.Second // a subscription starts its worker every 5 s

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
@@ -45,7 +45,7 @@ func (r *statusReport) isComplete() bool {
 }
 
 // adviseResuming allows for a lost source, which cannot be queried without a subscription's login.
-func (r *statusReport) adviseResuming() advice.Advice {
+func (r *statusReport) adviseResuming() advice.Text {
 	if len(r.seen.Subscriptions) > 0 {
 		return advice.Run("import.yml")
 	}
@@ -70,7 +70,7 @@ func (r *statusReport) addMismatches() {
 	}
 }
 
-func (r *statusReport) adviseOnMismatch(m importer.Mismatch) advice.Advice {
+func (r *statusReport) adviseOnMismatch(m importer.Mismatch) advice.Text {
 	playbook, fix := "import.yml", advice.Say("")
 	if r.plan.Phase == importstate.Switched {
 		playbook, fix = "import-undo.yml", advice.Say("to stay with this cluster, ").

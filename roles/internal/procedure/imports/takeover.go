@@ -3,7 +3,7 @@ package imports
 import (
 	"context"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/job"
@@ -12,7 +12,7 @@ import (
 )
 
 // adviseWithoutSource returns the command that needs no source.
-func adviseWithoutSource(plan *importstate.Plan, isComplete bool) advice.Advice {
+func adviseWithoutSource(plan *importstate.Plan, isComplete bool) advice.Text {
 	gone := advice.Say("if the source is gone for good, ")
 	switch {
 	case plan.Phase == importstate.Switched || plan.Phase == importstate.Finishing:

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
@@ -124,8 +125,8 @@ func (p *participant) cleanUp(ctx context.Context) error {
 	}
 	next := late[0].Fix
 	if p.isIn(importstate.Switched) {
-		next += "; then end the import with `pgrun import-switchover.yml -e finish=true -e ignore=" +
-			importer.IgnoreWrites + "`"
+		next = next.Add(advice.Format("; then end the import with `pgrun import-switchover.yml -e finish=true -e ignore=" +
+			importer.IgnoreWrites + "`"))
 	}
 	return modules.Hint(errors.New(lists.Join(late, "\n", func(o importer.Obstacle) string { return o.What })),
 		"%s", next)
@@ -181,7 +182,7 @@ func (p *participant) removeReplication(ctx context.Context) error {
 	default:
 		return nil
 	}
-	p.Report(p.plan.Describe(), 0)
+	p.Advise("%s", p.plan.Describe())
 	return nil
 }
 
@@ -232,9 +233,9 @@ func (p *participant) removeBoth(ctx context.Context) error {
 
 func (p *participant) removeAll(ctx context.Context) error {
 	if p.ignores(ignoreSource) {
-		fix := "`pgrun import-undo.yml` drops them"
+		fix := advice.Format("`pgrun import-undo.yml` drops them")
 		if p.isIn(importstate.Finishing) {
-			fix = "keep clients away from it, and drop its slots pgrun_import_*, which keep WAL"
+			fix = advice.Say("keep clients away from it, and drop its slots pgrun_import_*, which keep WAL")
 		}
 		p.plan.HasLeftovers = true
 		p.Warn("accepted by -e ignore=source: %s keeps pgrun's slots and objects. Should it come back, %s", p.plan.Source,

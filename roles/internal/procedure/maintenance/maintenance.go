@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
@@ -379,7 +379,7 @@ func isLoginDenied(why string) bool {
 }
 
 // WhereToLook returns troubleshooting advice for a failed test write.
-func WhereToLook(why string) string {
+func WhereToLook(why string) advice.Text {
 	var list []string
 	if isLoginDenied(why) {
 		list = append(list, "see pg_hba.conf and the role "+postgres.Probe+" on the leader, since "+
@@ -388,8 +388,6 @@ func WhereToLook(why string) string {
 	if unreachableError.MatchString(why) {
 		list = append(list, "check the network between the balancer and the members (a firewall), and the balancer itself")
 	}
-	if len(list) == 0 {
-		list = append(list, "see the statistics page of that balancer, and run `pgrun status`")
-	}
-	return strings.Join(list, "; ")
+	return advice.Say(strings.Join(list, "; ")).Or(advice.Format("see the statistics page of that balancer, and run " +
+		"`pgrun status`"))
 }

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
@@ -252,7 +252,7 @@ func Behind(ctx context.Context, o *runner.Observer, node rest.Node) ([]runner.F
 }
 
 // staleFaults returns the results of findStale, each with the advice appended.
-func (s software) staleFaults(cure advice.Advice) (faults []runner.Finding, err error) {
+func (s software) staleFaults(cure advice.Text) (faults []runner.Finding, err error) {
 	patroni, server, err := s.findStale()
 	for _, stale := range []struct{ name, text string }{{"Patroni", patroni}, {"PostgreSQL", server}} {
 		if stale.text != "" {

@@ -2,11 +2,11 @@ package majorupgrade
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/procedure/census"
@@ -63,7 +63,7 @@ func (j *job) readOld(ctx context.Context, h modules.Host) (oldState, error) {
 			return err
 		}
 		if found := findSyncing(state.census); len(found) > 0 {
-			return errors.New(strings.Join(found, "; "))
+			return advice.Errorf("%s", advice.Join(found, "; "))
 		}
 		if state.undumped, err = readUndumped(ctx, h, j.old.Server()); err != nil {
 			return err
@@ -154,10 +154,8 @@ func (j *job) announceRollback(ctx context.Context) error {
 		return err
 	}
 	if len(missing) > 0 {
-		return &runner.Refusal{
-			What: fmt.Errorf("this member cannot roll back to PostgreSQL %d yet", j.plan.From),
-			Why:  "the old data needs files that are missing on this host", Steps: missing,
-		}
+		return runner.Refusing("this member cannot roll back to PostgreSQL %d yet", j.plan.From).
+			Because("the old data needs files that are missing on this host").Advise(lists.Map(missing, advice.Say)...)
 	}
 	return nil
 }

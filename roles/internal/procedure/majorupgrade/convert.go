@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/host/controldata"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
@@ -129,7 +130,7 @@ func (j *job) checkArchived(ctx context.Context, r modules.Reader) error {
 	names, err := r.ReadDir(ctx, cmp.Or(j.old.WAL, j.old.Data+"/pg_wal")+"/archive_status")
 	for _, name := range names {
 		if segment, waits := strings.CutSuffix(name, ".ready"); waits {
-			return fmt.Errorf("the WAL file %s is not archived: see `pgrun status`, and repair archiving", segment)
+			return advice.Errorf("the WAL file %s is not archived: see `pgrun status`, and repair archiving", segment)
 		}
 	}
 	return err

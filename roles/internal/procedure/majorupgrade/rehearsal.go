@@ -9,6 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/host/diskfree"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
@@ -93,8 +95,8 @@ func isUndoLost(t *runner.Target, plan *upgradestate.Plan) bool {
 // refuseRehearsal refuses a rehearsal while an upgrade is unfinished, and explains how to complete that upgrade first.
 func refuseRehearsal(t *runner.Target, plan *upgradestate.Plan, open *runner.Journal) error {
 	refusal := runner.Refusing("cannot rehearse while an upgrade is unfinished").Because("%s", open.What)
-	upgrade := "`pgrun major-upgrade.yml -e consent=" + t.Cluster + "`"
-	undo := "`pgrun major-upgrade-undo.yml -e consent=" + t.Cluster + "`"
+	upgrade := advice.Command("major-upgrade.yml", "-e", "consent="+t.Cluster)
+	undo := advice.Command("major-upgrade-undo.yml", "-e", "consent="+t.Cluster)
 	switch {
 	case plan.Returns():
 		return refusal.Next("to roll back to PostgreSQL %d with no data loss before you rehearse, run %s", plan.From, undo).
@@ -140,12 +142,12 @@ func (j *job) chooseRollbackReplica() string {
 }
 
 // problems lists what a rehearsal has found.
-type problems []string
+type problems []advice.Text
 
-func (p *problems) add(format string, args ...any) { *p = append(*p, fmt.Sprintf(format, args...)) }
+func (p *problems) add(format string, args ...any) { *p = append(*p, advice.Format(format, args...)) }
 
 func (p *problems) addError(err error) {
-	if err != nil && !slices.Contains(*p, err.Error()) {
+	if err != nil && !slices.ContainsFunc(*p, advice.Say(err.Error()).Equal) {
 		p.add("%v", err)
 	}
 }
@@ -178,7 +180,7 @@ func (j *job) rehearseMember(ctx context.Context) error {
 		return j.refuseProblems(found)
 	}
 	j.upgrade.Run.rehearsed = s
-	j.Measured(fmt.Sprintf("the rehearsal of PostgreSQL %d to %d passed, and predicts a write outage of %s", j.plan.From,
+	j.Measured(advice.Format("the rehearsal of PostgreSQL %d to %d passed, and predicts a write outage of %s", j.plan.From,
 		j.plan.To, j.upgrade.Run.predicted), map[string]int64{"predicted_ms": j.upgrade.Run.predicted.Milliseconds()})
 	return j.refuseLongOutage()
 }
@@ -215,11 +217,8 @@ func (j *job) refuseProblems(found problems) error {
 		return nil
 	}
 	// The text omits the host name, so that the report merges identical problems of several hosts.
-	return &runner.Refusal{
-		What:  fmt.Errorf("this member cannot be upgraded to PostgreSQL %d yet", j.plan.To),
-		Why:   "the rehearsal found these problems, and clients were not affected",
-		Steps: found,
-	}
+	return runner.Refusing("this member cannot be upgraded to PostgreSQL %d yet", j.plan.To).
+		Because("the rehearsal found these problems, and clients were not affected").Advise(found...)
 }
 
 func (j *job) announcePlan() {
@@ -350,7 +349,7 @@ func (j *job) tryNewVersion(ctx context.Context, s *source, hasSpace bool, found
 	found.addError(j.checkConfigFiles(ctx, found))
 	missing, err := s.census.MissingFiles(ctx, j, j.plan.To)
 	found.addError(err)
-	*found = append(*found, missing...)
+	*found = append(*found, lists.Map(missing, advice.Say)...)
 	if !j.isLeader() || !hasSpace {
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/patroni/health"
@@ -39,15 +40,15 @@ type relay struct {
 	host string
 }
 
-func (r relay) Warn(text string) { fmt.Fprintf(&r.run.output, "%s warns: %s\n", r.host, text) }
-func (r relay) Report(text string, _ time.Duration) {
+func (r relay) Warn(text advice.Text) { fmt.Fprintf(&r.run.output, "%s warns: %s\n", r.host, text) }
+func (r relay) Report(text advice.Text, _ time.Duration) {
 	fmt.Fprintf(&r.run.output, "%s: %s\n", r.host, text)
 }
-func (r relay) Plan(text string, outage time.Duration) {
+func (r relay) Plan(text advice.Text, outage time.Duration) {
 	r.run.outage = max(r.run.outage, outage)
 	r.Report(text, 0)
 }
-func (r relay) Measured(text string, _ map[string]int64) { r.Report(text, 0) }
+func (r relay) Measured(text advice.Text, _ map[string]int64) { r.Report(text, 0) }
 
 func (r relay) EndRun()              { r.run.ended = true }
 func (r relay) Offer(files []string) { r.run.offered = files }

@@ -10,8 +10,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/hostcmd/reindex"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
@@ -201,9 +202,9 @@ func (j *job) warnOfUnanalyzed(ctx context.Context, r modules.Reader, d batch.Da
 		}
 	}
 	cures, err := searchpath.FindCures(ctx, r, d, j.serverSearchPath(), unresolved)
-	next := advice.RunInDatabase(d.Name, append(cures, "ANALYZE "+strings.Join(names, ", "))...)
+	next := reindex.RunIn(d.Name, append(cures, "ANALYZE "+strings.Join(names, ", "))...)
 	if len(cures) == 0 || len(unresolved) < len(tables) {
-		next = "remove the causes, and " + next
+		next = advice.Format("remove the causes, and %s", next)
 	}
 	j.advise("ANALYZE failed on some tables, so queries on them may be slow (%s): %s", joinErrors(reasons), next)
 	return err

@@ -2,11 +2,10 @@ package majorupgrade
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/batch"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -96,16 +95,16 @@ func (u undumped) restoreTo(ctx context.Context, h modules.Host, server postgres
 	if err != nil {
 		return fmt.Errorf("cannot restore what pg_dumpall omits: %w", err)
 	}
-	var rejected []string
+	var rejected []advice.Text
 	for _, f := range failures {
-		text := fmt.Sprintf("PostgreSQL %d rejects %s (%s)", server.Major, u[f.Step].What, f.Message)
+		text := advice.Format("PostgreSQL %d rejects %s (%s)", server.Major, u[f.Step].What, f.Message)
 		if removal := u[f.Step].Removal; removal != "" {
-			text += ": run `" + removal + "` on the primary"
+			text = text.Add(advice.Format(": run `%s` on the primary", removal))
 		}
 		rejected = append(rejected, text)
 	}
 	if len(rejected) > 0 {
-		return errors.New(strings.Join(rejected, "; "))
+		return advice.Errorf("%s", advice.Join(rejected, "; "))
 	}
 	return nil
 }

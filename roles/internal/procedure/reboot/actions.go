@@ -78,7 +78,7 @@ func findRebootDue(ctx context.Context, o *runner.Observer) (string, error) {
 // checkReboot refuses unless the cluster stays in service without this host, or the operator accepts the outage.
 func checkReboot(ctx context.Context, o *runner.Observer) error {
 	if o.Local {
-		return runner.Refuse("pgrun does not reboot the machine that it runs on")
+		return runner.Refusing("pgrun does not reboot the machine that it runs on")
 	}
 	if err := o.CheckReboot(ctx); err != nil {
 		return err

@@ -138,7 +138,7 @@ func checkIdle(ctx context.Context, o *runner.Observer) error {
 	answers, err := o.Controller.Hosts(ctx, runner.ActionIdle)
 	for _, a := range answers {
 		if a.Refusal != "" {
-			return runner.Refuse("%s: %s", a.Host, a.Refusal)
+			return runner.Refusing("%s: %s", a.Host, a.Refusal)
 		}
 	}
 	return err

@@ -94,7 +94,7 @@ func TestOutageAcceptsOnlyTheOutage(t *testing.T) {
 		t.Errorf("%v, warnings %q", err, got)
 	}
 
-	e.Gate = func(context.Context, *runner.Observer) error { return runner.Refuse("a replica lags") }
+	e.Gate = func(context.Context, *runner.Observer) error { return runner.Refusing("a replica lags") }
 	target, _ = newTarget(t, fake.New(), true, e)
 	for _, given := range []string{"", "true"} {
 		target.Given = map[string]string{outageVariable: given}

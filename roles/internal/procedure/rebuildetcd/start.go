@@ -265,7 +265,7 @@ func (b Rebuild) finish(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if !conf.Runs(unit) {
-		t.Report("Patroni on "+t.Host.Name+" was not started: run `pgrun site.yml`", 0)
+		t.Advise("Patroni on %s was not started: run `pgrun site.yml`", t.Host.Name)
 		t.EndRun()
 		return nil
 	}

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
@@ -48,7 +49,9 @@ func Procedure() runner.Procedure {
 }
 
 // Command returns the command that starts the procedure, quoted for a message.
-func Command(v *runner.View) string { return "`pgrun recover-quorum.yml -e consent=" + v.Cluster + "`" }
+func Command(v *runner.View) advice.Text {
+	return advice.Format("`pgrun recover-quorum.yml -e consent=%s`", v.Cluster)
+}
 
 // Reached returns the hosts of a group that take part in the run.
 func Reached(o *runner.Observer, group string) []runner.Peer {

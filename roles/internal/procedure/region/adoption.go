@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
@@ -72,11 +74,11 @@ WHERE locale OPERATOR(pg_catalog.!~*) '^(C|POSIX|C[.].*)$';
 type adoption struct {
 	*runner.Target
 	host  modules.Host
-	found []string
+	found []advice.Text
 }
 
 func (a *adoption) addProblem(format string, args ...any) {
-	a.found = append(a.found, fmt.Sprintf(format, args...))
+	a.found = append(a.found, advice.Format(format, args...))
 }
 
 // checkForeign checks that this host can replicate from the unmanaged source server. If not, it refuses and lists all
@@ -163,7 +165,7 @@ func (a *adoption) compareFiles(ctx context.Context) error {
 	needs.Slots = nil // not all slots are carried over
 	needs.Settings, _ = runner.Section[*postgres.Role](a.View).Settings()
 	missing, err := needs.MissingFiles(ctx, a.host, member.Major(a.View))
-	a.found = append(a.found, missing...)
+	a.found = append(a.found, lists.Map(missing, advice.Say)...)
 	return err
 }
 
@@ -223,8 +225,8 @@ func (a *adoption) checkSource(ctx context.Context) error {
 	if len(a.found) == 0 {
 		return nil
 	}
-	return &runner.Refusal{What: fmt.Errorf("%s cannot replicate from %s yet", a.Cluster, partnerName(a.View)),
-		Why: "pgrun changes nothing on the source, and found these problems", Steps: a.found}
+	return runner.Refusing("%s cannot replicate from %s yet", a.Cluster, partnerName(a.View)).
+		Because("pgrun changes nothing on the source, and found these problems").Advise(a.found...)
 }
 
 func (a *adoption) refuseLogin(cause error) error {
@@ -243,8 +245,8 @@ func (a *adoption) refuseLogin(cause error) error {
 		Next("reload the source, make sure that listen_addresses and its firewall allow these hosts, and run this again")
 }
 
-func (a *adoption) slotAdvice() string {
-	return fmt.Sprintf("create the slot on the source: SELECT pg_create_physical_replication_slot('%s', true); or, "+
+func (a *adoption) slotAdvice() advice.Text {
+	return advice.Format("create the slot on the source: SELECT pg_create_physical_replication_slot('%s', true); or, "+
 		"under Patroni, run `patronictl edit-config -s slots.%[1]s.type=physical`", Slot(a.Cluster))
 }
 

@@ -3,10 +3,10 @@ package region
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/logins"
 	"github.com/pgrun/pgrun/roles/internal/procedure/census"
@@ -46,7 +46,7 @@ func (a *adoption) findPlainClients(ctx context.Context) (clients plainClients) 
 
 // announceLockout needs no consent: the role may be unused, and the client may use TLS once a server offers it.
 func (r *adoptionReview) announceLockout(format string, args ...any) {
-	r.lockouts = append(r.lockouts, fmt.Sprintf(format, args...))
+	r.lockouts = append(r.lockouts, advice.Format(format, args...))
 	r.announceChange(format, args...)
 }
 

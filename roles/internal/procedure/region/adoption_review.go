@@ -8,7 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
@@ -24,9 +25,9 @@ type adoptionReview struct {
 	source *census.Census
 	recent bool // the source's census is recent
 
-	unfit    []string // reasons why this host cannot serve the databases
-	blockers []string // other reasons that block the switchover
-	lockouts []string // clients that may be locked out; they block nothing
+	unfit    []string      // reasons why this host cannot serve the databases
+	blockers []advice.Text // other reasons that block the switchover
+	lockouts []advice.Text // clients that may be locked out; they block nothing
 	plan     census.Plan
 	rebuilds bool // the switchover rebuilds indexes
 }
@@ -47,7 +48,7 @@ func (r *adoptionReview) isPromoting() bool {
 }
 
 func (r *adoptionReview) addBlocker(format string, args ...any) {
-	r.blockers = append(r.blockers, fmt.Sprintf(format, args...))
+	r.blockers = append(r.blockers, advice.Format(format, args...))
 }
 
 // CheckAdoption runs in site.yml if the cluster is the standby of a server that pgrun does not manage. It saves a list
@@ -75,7 +76,7 @@ func (g Region) CheckAdoption(ctx context.Context, t *runner.Target) error {
 		t.Warn("before the switchover: %s", blocker)
 	}
 	r.plan.Announce(t)
-	return r.refuseProblems(r.unfit)
+	return r.refuseProblems(lists.Map(r.unfit, advice.Say))
 }
 
 // checkAdoptionReady is the first step of the switchover, on every member. It reports all problems at once, even while
@@ -113,7 +114,7 @@ func (j *job) planAdoption(ctx context.Context) (*census.Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	problems := append(r.unfit, j.tryPublishers(ctx, r.own)...)
+	problems := lists.Map(append(r.unfit, j.tryPublishers(ctx, r.own)...), advice.Say)
 	isLeader, err := j.holdsLock(ctx)
 	if err != nil {
 		return nil, err
@@ -129,7 +130,7 @@ func (j *job) planAdoption(ctx context.Context) (*census.Plan, error) {
 	if !j.Check || unproven != nil { // otherwise the plan lists the losses
 		problems = append(problems, r.unconfirmedLosses()...)
 	}
-	last, refused := errors.AsType[*runner.Refusal](unproven)
+	last, refused := errors.AsType[*advice.Problem](unproven)
 	if refused && j.given.Checkpoint == "" { // a refused run shows no plan, and now is the time to act
 		last.Steps = slices.Concat(r.lockouts, last.Steps)
 	}
@@ -137,8 +138,7 @@ func (j *job) planAdoption(ctx context.Context) (*census.Plan, error) {
 	case unproven != nil && (!refused || len(problems) == 0):
 		return nil, unproven
 	case refused:
-		summary := &runner.Refusal{What: last.What, Why: last.Why}
-		problems = slices.Concat(problems, []string{"also, " + summary.Error()}, last.Steps)
+		problems = slices.Concat(problems, []advice.Text{advice.Say("also, ").Add(last.Describe())}, last.Steps)
 	}
 	return &r.plan, r.refuseProblems(problems)
 }
@@ -177,26 +177,26 @@ func (j *job) reviewAdoption(ctx context.Context, anyAge bool) (r *adoptionRevie
 	return r, r.reviewCron(ctx)
 }
 
-func (r *adoptionReview) refuseProblems(problems []string) error {
+func (r *adoptionReview) refuseProblems(problems []advice.Text) error {
 	if len(problems) == 0 {
 		return nil
 	}
-	return &runner.Refusal{What: fmt.Errorf("%s cannot take over from %s yet", r.Cluster, partnerName(r.View)),
-		Why: "pgrun found these problems", Steps: problems}
+	return runner.Refusing("%s cannot take over from %s yet", r.Cluster, partnerName(r.View)).
+		Because("pgrun found these problems").Advise(problems...)
 }
 
 // unconfirmedLosses returns the losses that the operator has not accepted yet, followed by a hint on how to accept
 // them.
-func (r *adoptionReview) unconfirmedLosses() (losses []string) {
+func (r *adoptionReview) unconfirmedLosses() (losses []advice.Text) {
 	for _, change := range r.plan {
 		if change.LosesData {
-			losses = append(losses, change.Text)
+			losses = append(losses, advice.Say(change.Text))
 		}
 	}
 	if len(losses) == 0 || r.given.Consent == r.Cluster {
 		return nil
 	}
-	return append(losses, "or accept these losses "+advice.Consent(r.Cluster).String())
+	return append(losses, advice.Say("or accept these losses ").Add(advice.Consent(r.Cluster)))
 }
 
 func (g Region) declaresSlot(s census.Slot) bool {
@@ -355,5 +355,5 @@ func (r *adoptionReview) reviewCron(ctx context.Context) error {
 func (r *adoptionReview) requireDisabled(database, name, when string) {
 	r.addBlocker("the subscription %s would write %s: on the source, in the database %s, run "+
 		"`ALTER SUBSCRIPTION %s DISABLE;`. Enable it after the switchover. Its publisher keeps the changes meanwhile",
-		name, when, database, quote.Identifier(name))
+		name, when, database, quote.ShownIdentifier(name))
 }

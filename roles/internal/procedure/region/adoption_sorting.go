@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
@@ -100,8 +101,8 @@ func (r *adoptionReview) reviewSorting(ctx context.Context, database string) err
 		return nil
 	}
 	if !mayReindex(r.View) {
-		r.unfit = append(r.unfit, fmt.Sprintf("the database %s sorts differently here, because of the collations %s: %s",
-			database, census.List(s.Stale), sortingAdvice))
+		r.unfit = append(r.unfit, advice.Format("the database %s sorts differently here, because of the collations %s: %s",
+			database, census.List(s.Stale), sortingAdvice).String())
 		return nil
 	}
 	if s.Indexes > 0 {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/guard/override"
@@ -37,7 +38,7 @@ func standbyReplay(v *runner.View) handover.Backlog {
 		}
 		return own.WAL.Location, leader.Node.WAL.Replayed, nil
 	})
-	backlog.Advice = lagAdvice
+	backlog.Advice = advice.Say(lagAdvice)
 	return backlog
 }
 
@@ -47,7 +48,7 @@ func ownReplay(v *runner.View) handover.Backlog {
 		replay, err := readReplay(ctx, r, v)
 		return max(replay.Known, replay.Received), replay.Replayed, err
 	})
-	backlog.Advice = lagAdvice
+	backlog.Advice = advice.Say(lagAdvice)
 	return backlog
 }
 
@@ -56,8 +57,8 @@ func (j *job) awaitCatchUp(ctx context.Context) error {
 	backlogs := []handover.Backlog{standbyReplay(j.View)}
 	var steps []modules.Module
 	archive, backup := handover.Archive(member.Paths(j.View).Data), handover.WaitForBackup(member.Server(j.View))
-	archive.Advice = "repair the archive, or wait until clients write less; or accept a gap in " +
-		"the archive with -e ignore=backups"
+	archive.Advice = advice.Say("repair the archive, or wait until clients write less; or accept a gap in " +
+		"the archive with -e ignore=backups")
 	if !ignoreBackups().IsGiven(j.Observer) {
 		backlogs, steps = append(backlogs, archive), append(steps, backup)
 	} else if err := j.acceptBackupRisks(ctx, archive, backup); err != nil {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
@@ -126,8 +128,8 @@ func (j *job) checkPrerequisites(ctx context.Context) error {
 	if problems = append(problems, j.tryPublishers(ctx, own)...); len(problems) == 0 {
 		return nil
 	}
-	return &runner.Refusal{What: fmt.Errorf("a member of %s is not ready to serve the databases", j.Cluster),
-		Why: "replication copies only the data directory", Steps: problems}
+	return runner.Refusing("a member of %s is not ready to serve the databases", j.Cluster).
+		Because("replication copies only the data directory").Advise(lists.Map(problems, advice.Say)...)
 }
 
 // announceSettings runs on the standby leader, and lists the settings that will change for clients.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/guard/partner"
 	hostcmd "github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
@@ -248,7 +248,7 @@ func (g Region) awaitWriter(ctx context.Context, t *runner.Target, source string
 }
 
 func (s replayStatus) reportTakeover(t *runner.Target, successor, source string) {
-	t.Measured(fmt.Sprintf("%s has taken over: %s", successor, s.describeLoss(source)),
+	t.Measured(advice.Format("%s has taken over: %s", successor, s.describeLoss(source)),
 		map[string]int64{"last_commit_us": s.lastCommit().UnixMicro(), "wal_position": s.Received})
 }
 

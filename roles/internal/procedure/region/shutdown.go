@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
@@ -48,8 +49,8 @@ func (j *job) refuseRunningSource(ctx context.Context, r modules.Reader) error {
 			"`%s/pg_ctl stop -D DATA`", postgres.Wanted(j.View).Bin).Next("%s", j.checkpointAdvice())
 }
 
-func (j *job) checkpointAdvice() string {
-	return fmt.Sprintf("on the stopped primary, `LC_ALL=C %s/pg_controldata DATA` (Debian's path) must print the "+
+func (j *job) checkpointAdvice() advice.Text {
+	return advice.Format("on the stopped primary, `LC_ALL=C %s/pg_controldata DATA` (Debian's path) must print the "+
 		"cluster state \"shut down\"; then pass its \"Latest checkpoint location\" to "+
 		"`pgrun region-switchover.yml -e to=%s -e checkpoint=LOCATION`", postgres.Wanted(j.View).Bin, j.Cluster)
 }
@@ -89,7 +90,7 @@ func (j *job) refuseUnproven(ctx context.Context) error {
 	case past > maxCheckpointBytes:
 		refusal = refusal.Because("the standby is ahead, so that location was read before the source had stopped, or "+
 			"the source has not stopped cleanly").Next("read the location again: %s", j.checkpointAdvice()).
-			Next("if the cluster state is still not \"shut down\", %s", restart)
+			Next("if the cluster state is still not \"shut down\", " + restart)
 	default:
 		return nil
 	}

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/guard/partner"
@@ -157,7 +157,7 @@ func WarnOfSilence(ctx context.Context, t *runner.Target) error {
 	}
 	node, _ := rest.Of(t.Host).Node(ctx, t) // other steps report a member that does not respond
 	if node.HoldsLock() && len(rest.OtherSide(ctx, t, t.View)) == 0 {
-		t.Warn("%s", describeSilence(t.View, node).Text)
+		t.Warn("%s", describeSilence(t.View, node))
 	}
 	return nil
 }
@@ -166,7 +166,7 @@ func primaryFaults(ctx context.Context, o *runner.Observer, standby rest.Answers
 	if other := mergeAnswers(o.Partner().Name, standby); other.Primary != "" {
 		cure := advice.Say("stop Patroni on all members of the cluster whose writes can be discarded, and ").
 			Run("region-rejoin.yml")
-		rejoin := func(winner, loser string) advice.Advice {
+		rejoin := func(winner, loser string) advice.Text {
 			return advice.Say(winner+" has taken over by a failover, so ").Run("region-rejoin.yml", "-e", "consent="+loser)
 		}
 		switch partner.Compare(mergeAnswers(o.Cluster, rest.OwnSide(ctx, o, o.View)), other) {

@@ -35,7 +35,7 @@ func (g Region) reportRecovery(ctx context.Context, t *runner.Target) error {
 	default:
 		replay.reportTakeover(t, t.Host.Name, lostLeader)
 	}
-	t.Report("take any lost hosts out of the inventory, or replace them with empty ones, and run `pgrun site.yml`", 0)
+	t.Advise("take any lost hosts out of the inventory, or replace them with empty ones, and run `pgrun site.yml`")
 	if hasLostMembers {
 		t.Warn("keep the lost hosts powered off, or erase them: if most of them start where they cannot reach the " +
 			"survivors, they elect a second primary")

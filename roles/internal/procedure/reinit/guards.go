@@ -188,7 +188,7 @@ func refuseUnmounted(ctx context.Context, r modules.Reader, dir string) error {
 		}
 	}
 	if why != "" {
-		return runner.Refuse("%s", why)
+		return runner.Refusing("%s", why)
 	}
 	return nil
 }

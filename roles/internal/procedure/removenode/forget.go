@@ -197,7 +197,7 @@ func (r Removal) dropBogusKey(ctx context.Context, t *runner.Target, departing, 
 			return err
 		}
 		if key, back := keys[departing]; back {
-			return runner.Refuse("%s, but the member's key reappeared in etcd after it was deleted: %w",
+			return runner.Refusing("%s, but the member's key reappeared in etcd after it was deleted: %w",
 				noHost, stillRuns(departing, key))
 		}
 		if err := modules.Pause(ctx, time.Second); err != nil {

@@ -93,7 +93,7 @@ func (r Removal) checkRemovable(ctx context.Context, t *runner.Target) error {
 	}
 	keys, err := r.Keys(ctx, t.Get, t.View)
 	if err != nil {
-		return runner.Refuse("%w", err)
+		return runner.Refusing("%w", err)
 	}
 	departing := member.Named(removevars.Departing(t.Observer), member.SortedNames(keys))
 	if _, known := keys[departing]; !known {
@@ -140,7 +140,7 @@ func refuseNonMember(ctx context.Context, t *runner.Target, name, members string
 	}
 	_, list, err := api.Of(t.View, t.Get).Members(ctx)
 	if err != nil {
-		return runner.Refuse("cannot list etcd's members: %w", err)
+		return runner.Refusing("cannot list etcd's members: %w", err)
 	}
 	if slices.ContainsFunc(list, func(m api.Member) bool { return m.Name == name }) {
 		return nil

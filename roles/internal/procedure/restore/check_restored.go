@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
@@ -268,12 +269,12 @@ func (j *job) findFaults(ctx context.Context) (missing, faults []string, err err
 	return missing, faults, err
 }
 
-func (j *job) missingFileRisk(need string) *runner.Refusal {
+func (j *job) missingFileRisk(need string) *advice.Problem {
 	return runner.Refusing("the restored data would not work on %s", j.Host.Name).
 		Because("%s. Whatever uses that file would fail there", need)
 }
 
-func faultRisk(fault string) *runner.Refusal {
+func faultRisk(fault string) *advice.Problem {
 	return runner.Refusing("the restored data has a fault").
 		Because("%s. If the restored data replaced the current data, clients would lose these objects", fault)
 }

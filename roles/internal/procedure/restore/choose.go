@@ -22,7 +22,7 @@ func (t target) findBackup(has repo.Stanza) (repo.Backup, error) {
 			Next("if there should be one, check that the repository's disk is mounted")
 	}
 	if t.at.After(time.Now()) {
-		return repo.Backup{}, runner.Refuse("%s is in the future", t.text)
+		return repo.Backup{}, runner.Refusing("%s is in the future", t.text)
 	}
 	if t.set != "" {
 		return t.namedBackup(has)

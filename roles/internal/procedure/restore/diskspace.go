@@ -12,7 +12,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/host/diskfree"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
@@ -46,7 +47,8 @@ func (j *job) checkExternalDirs(ctx context.Context) error {
 	for _, s := range spaces {
 		if _, err := j.Lstat(ctx, s.Location); errors.Is(err, fs.ErrNotExist) && j.source == "" {
 			j.Warn("the backup has a tablespace in %[1]s, but %[2]s has no such directory and needs it to run as a replica. "+
-				"To create the directory, run `install -d -o postgres -g postgres -m 0700 %[1]s` on %[2]s", s.Location, j.Host.Name)
+				"To create the directory, run `install -d -o postgres -g postgres -m 0700 %[1]s` on %[2]s",
+				quote.ShellIfNeeded(s.Location), j.Host.Name)
 		}
 		dirs = append(dirs, s.Location)
 	}
@@ -103,7 +105,7 @@ func (j *job) refuseFull(ctx context.Context) error {
 		return nil // an earlier run has already put its copy on the disk
 	}
 	err := j.checkRoom(ctx)
-	full, isFull := errors.AsType[*runner.Refusal](err)
+	full, isFull := errors.AsType[*advice.Problem](err)
 	if !isFull {
 		return err
 	}

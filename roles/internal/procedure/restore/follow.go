@@ -138,7 +138,7 @@ func (j *job) startReplica(ctx context.Context) error {
 		patronikit.For(j.Target).UntilUpOrCopying("this host follows the restored server", &copying))
 	memberwatch.ReportCopy(ctx, j.Target, copying)
 	if err == nil && copying {
-		j.Report("is still copying the restored data; `pgrun status` shows when it replicates", 0)
+		j.Advise("is still copying the restored data; `pgrun status` shows when it replicates")
 	}
 	return err
 }

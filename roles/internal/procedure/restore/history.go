@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/hostcmd/archive"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
@@ -67,8 +68,9 @@ func (j *job) fetchFromArchive(ctx context.Context, h modules.Host, name, to str
 func (j *job) waitHistoryArchived() modules.Until {
 	// A member that started sooner would treat a skipped timeline as the newest and stay on it forever. An unreadable
 	// archive cannot mislead a member, so -e without=archive skips the wait in that case.
-	return j.waitOrWarn("the archive has the new timeline", "the archive does not have the new timeline yet. If a "+
-		"member stays in the state \"starting\", restart Patroni there",
+	return j.waitOrWarn("the archive has the new timeline", advice.Say("the archive does not have the new timeline "+
+		"yet. If a "+
+		"member stays in the state \"starting\", restart Patroni there"),
 		func(ctx context.Context, r modules.Reader) bool {
 			pending, err := j.pendingSegments(ctx, r)
 			pending = slices.DeleteFunc(pending, func(name string) bool { return !strings.HasSuffix(name, ".history") })
@@ -89,8 +91,9 @@ func (j *job) waitHistoryArchived() modules.Until {
 
 // waitServerUp waits until the local server is up.
 func (j *job) waitServerUp() modules.Until {
-	return j.waitOrWarn("PostgreSQL is running", "PostgreSQL is not running here yet. To see why, run `pgrun status`; "+
-		"to reinitialize it from the leader if it does not start, run `pgrun reinit.yml -e host="+j.Host.Name+"`",
+	return j.waitOrWarn("PostgreSQL is running", advice.Format("PostgreSQL is not running here yet. To see why, run "+
+		"`pgrun status`; to reinitialize it from the leader if it does not start, run `pgrun reinit.yml -e host=%s`",
+		j.Host.Name),
 		func(ctx context.Context, r modules.Reader) bool {
 			n, err := rest.Of(j.Host).Node(ctx, r)
 			return err == nil && n.Up()
@@ -101,7 +104,8 @@ func (j *job) waitServerUp() modules.Until {
 // would block the runs that could fix the problem.
 //
 // Bounded: the work goes on after the warning.
-func (j *job) waitOrWarn(name, warning string, holds func(context.Context, modules.Reader) bool) modules.Until {
+func (j *job) waitOrWarn(name string, warning advice.Text, holds func(context.Context,
+	modules.Reader) bool) modules.Until {
 	var since time.Time
 	return modules.Until{Name: name, Deadline: patronikit.Timeout, Met: func(ctx context.Context,
 		r modules.Reader) (string, error) {

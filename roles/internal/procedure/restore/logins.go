@@ -194,9 +194,9 @@ func (j *job) reportRoles(result carriedRoles) {
 		"ALTER ROLE NAME LOGIN"
 	const reapply = "; to apply the inventory's again, run `pgrun site.yml`"
 	if result.IsCarried {
-		j.Report("its roles keep their present passwords and attributes, but its settings are those of that time"+reapply, 0)
+		j.Advise("its roles keep their present passwords and attributes, but its settings are those of that time" + reapply)
 	} else {
-		j.Report("its roles and passwords are those of that time"+reapply, 0)
+		j.Advise("its roles and passwords are those of that time" + reapply)
 	}
 	if len(result.Changed) > 0 {
 		j.Report("these roles had other passwords or rights at that time: "+census.List(result.Changed), 0)
@@ -204,10 +204,10 @@ func (j *job) reportRoles(result carriedRoles) {
 	switch {
 	case len(result.Locked) == 0:
 	case !result.IsCarried:
-		j.Warn("these roles cannot log in, because no server could tell their present passwords: %s. %s",
-			census.List(result.Locked), unlock)
+		j.Warn("these roles cannot log in, because no server could tell their present passwords: %s. "+unlock,
+			census.List(result.Locked))
 	default:
-		j.Warn("these roles cannot log in, because the replaced data has no role of their name: %s. %s",
-			census.List(result.Locked), unlock)
+		j.Warn("these roles cannot log in, because the replaced data has no role of their name: %s. "+unlock,
+			census.List(result.Locked))
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/modules"
@@ -144,7 +145,7 @@ func (j *job) recheckOtherCluster(ctx context.Context, risks *override.Risks) er
 	return adviseAbandoning(refusal)
 }
 
-func (j *job) addFormerHosts(risks *override.Risks, risk *runner.Refusal) {
+func (j *job) addFormerHosts(risks *override.Risks, risk *advice.Problem) {
 	if risk != nil {
 		risks.Add(j.Observer, ignoreOption(formerHosts), risk.Next(abandonAdvice))
 	}

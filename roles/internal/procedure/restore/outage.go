@@ -122,14 +122,14 @@ func (j *job) awaitSyncReplica(ctx context.Context) error {
 		}
 		return "no client can write until a replica streams (patroni.synchronous_mode_strict)", nil
 	}
-	const advice = "to wait for the replica, run this again; or turn patroni.synchronous_mode_strict off, and run " +
+	const cure = "to wait for the replica, run this again; or turn patroni.synchronous_mode_strict off, and run " +
 		"`pgrun site.yml`"
 	wait := patronikit.For(j.Target).UntilCluster("a synchronous replica confirms commits", met)
 	wait.Deadline = gauge.Standstill
 	err := j.Ensure(ctx, wait)
 	if ctx.Err() != nil {
-		j.Warn("no client can write until a replica has copied the data; %s", advice)
+		j.Warn("no client can write until a replica has copied the data; " + cure)
 		return err
 	}
-	return modules.Hint(err, "the data is restored; to see the replicas' copy, run `pgrun status`; %s", advice)
+	return modules.Hint(err, "the data is restored; to see the replicas' copy, run `pgrun status`; "+cure)
 }

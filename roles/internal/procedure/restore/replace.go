@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member/memberwatch"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
@@ -84,10 +85,11 @@ func Replace(ctx context.Context, t *runner.Target) error {
 	}
 	err = t.Ensure(ctx, conf.Service(), // another member may have taken over since
 		patronikit.For(t).UntilLeader("the restored server is the leader", patronikit.AcceptsWrites))
-	back := "" // a rollback needs another member
+	var back advice.Text // a rollback needs another member
 	if len(t.Group("postgres")) > 1 {
-		back = "; or, if the restored data can never start, stop Patroni there, remove the host from the inventory, and " +
-			"run `pgrun restore-undo.yml`"
+		back = advice.Format("; or, if the restored data can never start, stop Patroni there, remove the host from the " +
+			"inventory, and " +
+			"run `pgrun restore-undo.yml`")
 	}
 	return modules.Hint(memberwatch.Member{View: t.View}.WithQuote(ctx, t, err), "run this again%s", back)
 }

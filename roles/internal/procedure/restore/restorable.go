@@ -220,7 +220,7 @@ func (j *job) restoringHost(ctx context.Context) (string, error) {
 			return p.Name, nil
 		}
 	}
-	return "", runner.Refuse("%q is not a database host of %s", name, j.Cluster)
+	return "", runner.Refusing("%q is not a database host of %s", name, j.Cluster)
 }
 
 // announcePlan reports in check mode what the restore would do.

@@ -7,6 +7,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/host/postmaster"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
@@ -221,7 +222,7 @@ func (j *job) stopSteps() []modules.Module {
 	}}
 }
 
-func newRunningRefusal(data string) *runner.Refusal {
+func newRunningRefusal(data string) *advice.Problem {
 	return runner.Refusing("PostgreSQL is still running on the data in %s", data).
 		Next("to stop it, run as postgres: `pg_ctl stop --mode=fast --pgdata=%s`", data).
 		Next("then run the same command again")

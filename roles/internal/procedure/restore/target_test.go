@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
-	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -117,9 +117,9 @@ func TestTargetNotReached(t *testing.T) {
 			replayUnit+".service: Main process exited, code=exited, status=1/FAILURE\n", "journalctl")
 		j := &job{Target: &runner.Target{Observer: &runner.Observer{View: &runner.View{}}}, target: target, server: postgres.Server{Bin: "/bin", Data: "/data"}}
 		synctest.Test(t, func(t *testing.T) { err = j.newReplay("replayed").Await(t.Context(), h) })
-		var hint *modules.HintError
-		if !errors.As(err, &hint) || !strings.Contains(hint.Hint, x.want) ||
-			!strings.Contains(hint.Hint, "restore-undo.yml") {
+		var hint *advice.Problem
+		if !errors.As(err, &hint) || !strings.Contains(hint.Advice().String(), x.want) ||
+			!strings.Contains(hint.Advice().String(), "restore-undo.yml") {
 			t.Errorf("%v: %v, want %s", x.given, err, x.want)
 		}
 	}

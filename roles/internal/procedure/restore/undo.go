@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
@@ -276,7 +277,7 @@ func (j *job) warnOfLosses(ctx context.Context) error {
 }
 
 // addUndoLoss adds what a rollback would lose to a refusal that recommends restore-undo.yml.
-func (j *job) addUndoLoss(ctx context.Context, refusal *runner.Refusal) error {
+func (j *job) addUndoLoss(ctx context.Context, refusal *advice.Problem) error {
 	lost, err := j.describeUndoLoss(ctx)
 	if err != nil {
 		return err

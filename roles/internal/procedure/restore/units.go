@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
@@ -43,7 +44,7 @@ type stage struct {
 func (j *job) newStage(work jobs.Job, marker string, explain func(error) error) *stage {
 	s := &stage{Job: work, marker: marker}
 	if j.source == "" {
-		s.Advice = joinAdvice
+		s.Advice = advice.Format(joinAdvice)
 	}
 	s.Outcome = func(ctx context.Context, r modules.Reader, end jobs.End) error {
 		isDone, err := j.hasMarker(ctx, r, marker)

@@ -12,13 +12,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // DescribeClients returns the risk of destroying a cluster that has these clients, or nil if there are none. cause is
 // the error of the search for them.
-func DescribeClients(v *runner.View, clients []string, cause error) *runner.Refusal {
+func DescribeClients(v *runner.View, clients []string, cause error) *advice.Problem {
 	const loss = "their sessions end, and the data that they use is deleted"
 	if cause != nil {
 		return runner.Refusing("cannot tell whether clients are connected to %s: %w", v.Host.Name, cause).Because(loss)

@@ -83,7 +83,7 @@ func refuseUnmounted(ctx context.Context, t *runner.Target) error {
 				return err
 			}
 			if why != "" {
-				return runner.Refuse("%s", why)
+				return runner.Refusing("%s", why)
 			}
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -148,7 +149,7 @@ func FindDowntime(ctx context.Context, r modules.Reader, cluster string) *runner
 		Next("or, to finish it, run `pgrun stop.yml`")}
 }
 
-func refuseHalfDestroyed(cluster string) *runner.Refusal {
+func refuseHalfDestroyed(cluster string) *advice.Problem {
 	return runner.Refusing("%s is being destroyed, and that has not finished", cluster).
 		Next("run `pgrun destroy.yml -e consent=%s`", cluster)
 }

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/internal/pg/wal"
@@ -88,7 +88,7 @@ func (h Host) checkTimelines(ctx context.Context, o *runner.Observer) (status ru
 }
 
 // adviseOnStrayTimeline returns how to get past a timeline that the leader is not on. A switchover needs a replica.
-func adviseOnStrayTimeline(cluster, leader string, members rest.Snapshot, timeline int) advice.Advice {
+func adviseOnStrayTimeline(cluster, leader string, members rest.Snapshot, timeline int) advice.Text {
 	for name, n := range members.Nodes {
 		if name != leader && n.Up() {
 			return advice.Say("do not restart any member yet; to start a newer timeline, ").

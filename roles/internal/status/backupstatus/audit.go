@@ -51,7 +51,7 @@ func (h Host) auditBackups(ctx context.Context, o *runner.Observer) audit.Result
 	}
 	reach, _ := h.checkReach(ctx, o)
 	if faults = append(faults, reach.Findings...); len(faults) > 0 {
-		return audit.Judge(id, false, "%s", faults[0].Text)
+		return audit.Judge(id, false, "%s", faults[0])
 	}
 	last, _ := info.Last(0)
 	return audit.Judge(id, time.Since(last.End()) < maxAuditAge, "the newest is from %s", formatMinute(last.End()))

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/internal/hostcmd/reindex"
@@ -86,7 +86,7 @@ func (h Host) noteUntestedBackups(ctx context.Context, o *runner.Observer) (stat
 		return status, nil
 	}
 	if since := time.Unix(cmp.Or(last.Ended, info.Backups[0].End().Unix()), 0); time.Since(since) > maxUntested {
-		status.Notes = []runner.Note{{Subject: "restore test", Text: fmt.Sprintf("none has passed on %s since %s: %s",
+		status.Notes = []runner.Note{{Subject: "restore test", Text: advice.Format("none has passed on %s since %s: %s",
 			o.Host.Name, formatMinute(since), advice.Run("backup-verify.yml"))}}
 	}
 	return status, nil
@@ -142,7 +142,7 @@ func ExplainRejected(ctx context.Context, r modules.Reader, report string, test 
 	if json.Unmarshal(text, &indexes) == nil && len(indexes) > 0 {
 		return observe.AsError(runner.Finding{Code: fault.RestoreTestFailed}.Cure(
 			"the last restore test failed, because pg_amcheck rejects indexes",
-			advice.Say(reindex.Advise(indexes)+"; then ").Run("backup-verify.yml")))
+			reindex.Advise(indexes).Say("; then ").Run("backup-verify.yml")))
 	}
 	return nil
 }
@@ -259,8 +259,8 @@ func (u Unit) explainFailure(ctx context.Context, o *runner.Observer, began time
 	what := fmt.Sprintf("the %s backup started at %s failed", u.Kind, formatMinute(began))
 	cure := advice.Say("to try again, ").Run("backup.yml").Say("; ").Add(journald.More(o.Host.Name, u.Name))
 	cause := repo.Failure(strings.Join(journald.Read(ctx, o, u.Name, began), "\n"))
-	if known, ok := errors.AsType[*modules.HintError](cause); ok {
-		cure = advice.Say(known.Hint + "; then, ").Add(cure)
+	if known, ok := errors.AsType[*advice.Problem](cause); ok && known.IsHint {
+		cure = known.Advice().Say("; then, ").Add(cure)
 	}
 	return backupFault(o.View, fault.BackupFailed, u.Kind).Cure(what, cure).
 		Explain("The unit %s.", journald.Quote(ctx, o, u.Name, began))

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/modules"
@@ -19,7 +19,7 @@ import (
 const maxCopyAge = 24 * time.Hour
 
 // AdviseEndCopy tells the operator how to remove a copy.
-func AdviseEndCopy() advice.Advice {
+func AdviseEndCopy() advice.Text {
 	return advice.Say("to stop and delete the copy, ").Run("restore-copy.yml", "-e", "end=true")
 }
 

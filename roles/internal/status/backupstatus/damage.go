@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/internal/journald"
@@ -24,7 +24,7 @@ const maxNamedFiles = 3
 // Damage describes the pages with wrong checksums in a backup.
 type Damage struct {
 	Where  string // " in FILES on HOST", as far as that is known
-	Repair advice.Advice
+	Repair advice.Text
 }
 
 // DescribeDamage says on which server a backup has found pages with wrong checksums, and how to repair that.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/roles/internal/journald"
@@ -25,8 +25,8 @@ type Disk struct {
 // Usage is one thing that takes space or inodes.
 type Usage struct {
 	What  string
-	Cure  advice.Advice // its first alternative loses no data
-	Query string        // of the session that is to blame
+	Cure  advice.Text // its first alternative loses no data
+	Query string      // of the session that is to blame
 
 	amount    int64
 	isSurplus bool // a healthy cluster does without it
@@ -149,12 +149,12 @@ func (s survey) explainRest(rest int64, isComplete bool) Usage {
 	return u
 }
 
-func adviseOnBackups() advice.Advice {
+func adviseOnBackups() advice.Text {
 	return advice.Say(enlarge+"; or delete old backups; to see what that frees, ").
 		Run("backup-expire.yml", "--check", "-e", "keep_full=1")
 }
 
-func (s survey) adviseListing() advice.Advice {
+func (s survey) adviseListing() advice.Text {
 	du := "sudo du -xah "
 	if s.disk.HasNoInodes {
 		du = "sudo du -x --inodes "

@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
@@ -17,7 +17,7 @@ var logName = regexp.MustCompile(
 const maxLogs = 7
 
 // adviseOnLogs empties the largest logs. Deleting one that is open would free nothing.
-func (s survey) adviseOnLogs(ctx context.Context, p place) advice.Advice {
+func (s survey) adviseOnLogs(ctx context.Context, p place) advice.Text {
 	save, largest := advice.Say("copy the messages that you need to another disk, then "), p.findLargest()
 	if isWithin(largest, "/var/log/journal") {
 		return save.RunOn(s.Host.Name, "sudo journalctl --rotate --vacuum-size=64M").Say(orEnlarge)

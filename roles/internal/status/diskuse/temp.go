@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/psql"
@@ -24,7 +24,7 @@ func (s survey) explainTempFiles(ctx context.Context, u Usage, dir string) Usage
 		return u
 	}
 	u.What += " in " + journald.Clean(dir)
-	runAsPostgres := func(script string) advice.Advice {
+	runAsPostgres := func(script string) advice.Text {
 		return advice.RunOn(s.Host.Name, "sudo -u postgres sh -c "+quote.Shell(script))
 	}
 	switch {
@@ -115,7 +115,7 @@ func (s survey) readSession(ctx context.Context, pid int) (found session) {
 	return found
 }
 
-func (s survey) adviseEnd(owner session) advice.Advice {
+func (s survey) adviseEnd(owner session) advice.Text {
 	return advice.Say("to end that session, which rolls its transaction back and frees the files, ").Add(psql.Session{
 		Login: psql.Login{Server: s.Host}, PID: owner.PID, BackendStart: owner.BackendStart, XactStart: owner.XactStart,
 	}.AdviseEnd())

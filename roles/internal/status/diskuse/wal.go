@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/host/controldata"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
 	"github.com/pgrun/pgrun/internal/pg/wal"
@@ -31,11 +31,11 @@ const minCheckpointSpace = 32 << 20
 func (s survey) explainWAL(ctx context.Context, u Usage) Usage {
 	r := s.readRetention(ctx)
 	checkpoint := psql.RunIn(s.Host, "", "CHECKPOINT")
-	lower := func(settings string) advice.Advice {
+	lower := func(settings string) advice.Text {
 		return advice.Say("lower " + settings + " in postgres.parameters, set preflight.min_disk_mb: 0 while the disk " +
 			"is full, and ").Run("site.yml")
 	}
-	var cure advice.Advice
+	var cure advice.Text
 	switch third := r.all / 3; {
 	case r.unarchived > third && r.unarchived >= r.ofSlot:
 		u.What += ", which waits to be archived"
@@ -71,7 +71,7 @@ func (s survey) canCheckpoint(ctx context.Context) bool {
 	return port != "" && s.disk.Free >= minCheckpointSpace && !s.disk.HasNoInodes
 }
 
-func (s survey) adviseOnSlot(r retention, checkpoint advice.Advice) advice.Advice {
+func (s survey) adviseOnSlot(r retention, checkpoint advice.Text) advice.Text {
 	client, cost := "the slot's client", "it then misses changes, and must be resynchronized"
 	for p := range s.Each("postgres") {
 		if strings.NewReplacer("-", "_", ".", "_").Replace(strings.ToLower(p.Name)) == r.slot {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/logs/history"
 	"github.com/pgrun/pgrun/internal/status/observed"
@@ -55,9 +55,10 @@ func isReportedElsewhere(c history.Crash) bool {
 func (r *Report) addCrashes(from source, crashes history.Crashes, who string, now time.Time) {
 	last := crashes[len(crashes)-1]
 	what := describeCrashes(from, crashes, who, now)
-	r.Notes = append(r.Notes, runner.Note{Subject: observed.CrashSubject, Text: what, Figures: map[string]int64{
-		"crashes": int64(len(crashes)), "seconds_ago": int64(now.Sub(last.Time).Seconds()),
-	}})
+	r.Notes = append(r.Notes, runner.Note{Subject: observed.CrashSubject, Text: advice.Say(what),
+		Figures: map[string]int64{
+			"crashes": int64(len(crashes)), "seconds_ago": int64(now.Sub(last.Time).Seconds()),
+		}})
 	if isReportedElsewhere(last) || !isRepeating(slices.DeleteFunc(slices.Clone(crashes), isReportedElsewhere), now) {
 		return
 	}
@@ -67,7 +68,7 @@ func (r *Report) addCrashes(from source, crashes history.Crashes, who string, no
 		Hinders: from.abilities, Query: clean(cmp.Or(last.Message.Statement, running)), Ago: now.Sub(last.Time),
 	}
 	f.Harm = "sessions on " + from.host.Name + " keep being disconnected"
-	var cure advice.Advice
+	var cure advice.Text
 	if who != "" {
 		cure = advice.Say("stop the client of " + who + ", whose statement -v shows; or ")
 	} else if f.Query != "" {

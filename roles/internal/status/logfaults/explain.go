@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
@@ -107,7 +107,7 @@ func isPreparedStatementError(m hostlog.Message) bool {
 	return cause == pgcodes.CachedPlan || cause == pgcodes.PreparedStatement
 }
 
-func adviseByState(from source, m hostlog.Message) advice.Advice {
+func adviseByState(from source, m hostlog.Message) advice.Text {
 	if from.hasPooler && isPreparedStatementError(m) {
 		return pooling.AdviseByCause(pgcodes.LookupPoolCause(m))
 	}
@@ -139,7 +139,7 @@ func adviseByState(from source, m hostlog.Message) advice.Advice {
 	return journald.NoCure(from.host.Name, from.unit)
 }
 
-func adviseFailedStart(from source, m hostlog.Message) advice.Advice {
+func adviseFailedStart(from source, m hostlog.Message) advice.Text {
 	host := from.host.Name
 	switch {
 	case pgcodes.IsSegmentLost(m): // restart.yml would have to log in
@@ -162,7 +162,7 @@ func adviseFailedStart(from source, m hostlog.Message) advice.Advice {
 		RunOn(host, "systemctl show patroni -p TasksCurrent,TasksMax,LimitNPROCSoft,MemoryCurrent,MemoryMax")
 }
 
-func adviseLogin(from source, m hostlog.Message) advice.Advice {
+func adviseLogin(from source, m hostlog.Message) advice.Text {
 	mentions := func(parts ...string) bool {
 		return slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(m.Text, part) })
 	}
@@ -185,7 +185,7 @@ func adviseLogin(from source, m hostlog.Message) advice.Advice {
 }
 
 // adviseReadOnly ends only the sessions that have had the error. A later one with the same PID is spared.
-func (s *series) adviseReadOnly(from source) advice.Advice {
+func (s *series) adviseReadOnly(from source) advice.Text {
 	const maxPIDs = 50
 	pids := slices.Sorted(maps.Keys(s.pids))
 	if len(pids) == 0 {
@@ -205,7 +205,7 @@ func (s *series) adviseReadOnly(from source) advice.Advice {
 		"the sessions that have failed, ").Add(psql.Run(from.host, end))
 }
 
-func (s *series) adviseRepair(from source) advice.Advice {
+func (s *series) adviseRepair(from source) advice.Text {
 	host := from.host.Name
 	check := advice.Say("check the disks of " + host + "; ")
 	if s.last.State == "XX002" || strings.HasPrefix(s.relation, "index ") {

@@ -60,7 +60,7 @@ func check(t *testing.T, name string, r Report, code, words string) {
 	var codes string
 	text := fmt.Sprint(r.Notes)
 	for _, f := range r.Findings {
-		if codes, text = codes+string(f.Code), text+f.Text; f.Broken || f.Settles != 0 {
+		if codes, text = codes+string(f.Code), text+f.String(); f.Broken || f.Settles != 0 {
 			t.Errorf("%s: %s would hold up a run", name, f.Code)
 		}
 	}

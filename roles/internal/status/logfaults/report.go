@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
@@ -35,11 +36,11 @@ type Report struct {
 // ExcuseBarred turns the errors that an import's bar is meant to cause into notes, which show forgotten clients.
 func (r *Report) ExcuseBarred(databases []string) {
 	r.Findings = slices.DeleteFunc(r.Findings, func(f runner.Finding) bool {
-		m := r.quoted[f.Text]
+		m := r.quoted[f.String()]
 		isMeant := slices.Contains(databases, m.Database) &&
 			(f.Code == fault.LoginsRefused && m.State == "42501" || f.Code == fault.ReadOnlySessions || m.State == "57P01")
 		if isMeant {
-			r.addNote("since an import blocks connections to the database, " + f.Describe())
+			r.addNote("since an import blocks connections to the database, " + f.Describe().String())
 		}
 		return isMeant
 	})
@@ -54,7 +55,7 @@ func (r Report) AddTo(status *runner.Status) {
 const noteSubject = "errors"
 
 func (r *Report) addNote(text string) {
-	r.Notes = append(r.Notes, runner.Note{Subject: noteSubject, Text: text})
+	r.Notes = append(r.Notes, runner.Note{Subject: noteSubject, Text: advice.Say(text)})
 }
 
 // source is the service whose log is read.
@@ -91,7 +92,7 @@ func (r *Report) addSeries(from source, list []*series, now time.Time) {
 		case !s.hasStopped(now):
 			if f := s.toFinding(from, now); len(shown) < maxPerCode && !slices.Contains(shown, f.Object) {
 				r.Findings, objects[s.Fault] = append(r.Findings, f), append(shown, f.Object)
-				r.quoted[f.Text] = s.last
+				r.quoted[f.String()] = s.last
 			}
 		case notes < maxPerCode:
 			notes++

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
 	"github.com/pgrun/pgrun/internal/status/pgcodes"
@@ -63,7 +64,7 @@ func ReadServer(ctx context.Context, o *runner.Observer, isPrimary bool, nameFil
 	if from.hasPooler {
 		r.PoolSuspects = slices.DeleteFunc(log.listPoolSuspects(now), func(s PoolSuspect) bool {
 			return slices.ContainsFunc(r.Findings, func(f runner.Finding) bool { // steady errors are a fault already
-				return r.quoted[f.Text].User == s.Last.User && r.quoted[f.Text].State == s.Last.State
+				return r.quoted[f.String()].User == s.Last.User && r.quoted[f.String()].State == s.Last.State
 			})
 		})
 	}
@@ -238,12 +239,12 @@ func (l serverLog) countStates(from source, now time.Time) []runner.Note {
 		parts = append(parts, fmt.Sprintf("%s (%d)", state, counts[state]))
 		note.Figures[strings.ToLower(state)] = counts[state] // the controller drops names with capitals
 	}
-	note.Text = fmt.Sprintf("the commonest SQLSTATEs on %s in the last %s: %s", from.host.Name,
+	note.Text = advice.Format("the commonest SQLSTATEs on %s in the last %s: %s", from.host.Name,
 		formatSpan(now.Sub(since)), strings.Join(parts, ", "))
 	m := last[states[0]]
-	note.Text += fmt.Sprintf("; the last %s was of the role %s", states[0], clean(m.User))
+	note.Text = note.Text.Add(advice.Format("; the last %s was of the role %s", states[0], clean(m.User)))
 	if strings.HasPrefix(m.State, "42") && m.State != "42601" || strings.HasPrefix(m.State, "23") { // these quote no data
-		note.Text += " (" + clean(m.Text) + ")"
+		note.Text = note.Text.Say(" (" + clean(m.Text) + ")")
 	}
 	return []runner.Note{note}
 }

@@ -64,6 +64,7 @@ func (l serverLog) listSuspects(now time.Time) (suspects []Suspect) {
 func (r *Report) Withdraw(s Suspect) bool {
 	before := len(r.Findings)
 	s.Count, s.Errors, s.end = 0, "", time.Time{}
-	r.Findings = slices.DeleteFunc(r.Findings, func(f runner.Finding) bool { return newSuspect(r.quoted[f.Text]) == s })
+	r.Findings = slices.DeleteFunc(r.Findings,
+		func(f runner.Finding) bool { return newSuspect(r.quoted[f.String()]) == s })
 	return len(r.Findings) < before
 }

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/roles/internal/journald"
@@ -70,7 +70,7 @@ func Report(ctx context.Context, o *runner.Observer) ([]runner.Finding, []runner
 	s, err := queryState(ctx, o)
 	if err != nil { // a server that does not respond, or a missing pg_hba.conf, is a fault of its own
 		text := "the logins of the members on " + o.Host.Name + " were not checked: " + journald.Clean(err.Error())
-		return nil, []runner.Note{{Subject: "login", Text: text}}
+		return nil, []runner.Note{{Subject: "login", Text: advice.Say(text)}}
 	}
 	return slices.Concat(s.checkRoles(ctx, o, postgres.Replicator, postgres.RewindUser),
 		s.checkRules(ctx, o, postgres.Replicator, postgres.RewindUser), s.checkSenders(o.View)), nil
@@ -82,10 +82,10 @@ func ShowLockouts(ctx context.Context, o *runner.Observer) (status runner.Status
 	s, err := queryState(ctx, o)
 	findings := ExplainRefusal(ctx, o, err) // the health gate judges a server that is down
 	for _, f := range slices.Concat(findings, s.checkRoles(ctx, o, postgres.Replicator)) {
-		status.Add(consult.RoleLockout, f.What)
+		status.Add(consult.RoleLockout, f.What.String())
 	}
 	for _, f := range s.checkRules(ctx, o, postgres.Replicator) {
-		status.Add(consult.RuleLockout, f.What)
+		status.Add(consult.RuleLockout, f.What.String())
 	}
 	return status, nil
 }

@@ -71,7 +71,7 @@ func TestReport(t *testing.T) {
 			cmp.Or(c.replicator, sound), cmp.Or(c.rewind, sound))
 		found, notes := memberlogin.Report(t.Context(), newObserver(t, state))
 		if len(notes) > 0 || len(found) != min(1, len(c.want)) ||
-			c.want != "" && (!strings.Contains(found[0].Text, c.want) || (found[0].Stops == runner.Failover) != c.stops) {
+			c.want != "" && (!strings.Contains(found[0].String(), c.want) || (found[0].Stops == runner.Failover) != c.stops) {
 			t.Errorf("%s: %+v, %v", name, found, notes)
 		}
 	}
@@ -110,7 +110,7 @@ func TestExplainRefusal(t *testing.T) {
 		"FATAL:  the database system is starting up":         "",
 	} {
 		found := memberlogin.ExplainRefusal(t.Context(), newObserver(t, ""), &modules.ExitError{Code: 2, Stderr: stderr})
-		if len(found) != min(1, len(want)) || want != "" && !strings.Contains(found[0].Text, want) {
+		if len(found) != min(1, len(want)) || want != "" && !strings.Contains(found[0].String(), want) {
 			t.Errorf("%s: %+v", stderr, found)
 		}
 	}

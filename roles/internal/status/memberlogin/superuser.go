@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
@@ -57,7 +57,7 @@ func formatProgram(server postgres.Server, name string) string {
 }
 
 // adviseSingleUser has the paused Patroni start the server again, whether or not the statement has worked.
-func adviseSingleUser(cluster, leader string, server postgres.Server) advice.Advice {
+func adviseSingleUser(cluster, leader string, server postgres.Server) advice.Text {
 	alter := formatProgram(server, "pg_ctl stop") + " -t 3600 && echo 'ALTER ROLE postgres LOGIN' | " +
 		formatProgram(server, "postgres --single") + " -c synchronous_commit=local postgres"
 	return advice.Say("let another superuser give it LOGIN; otherwise, to do that in single-user mode, which "+

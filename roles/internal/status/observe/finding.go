@@ -2,11 +2,10 @@ package observe
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/modules"
@@ -14,25 +13,23 @@ import (
 )
 
 // AsError returns an error with a finding's text, for a check that gates and the status share.
-func AsError(f runner.Finding) error { return f.Wrap(errors.New(f.Text)) }
+func AsError(f runner.Finding) error { return f.Wrap(&f.Problem) }
 
 // Hint is modules.Hint for an error that the status reports too, as a finding of that class.
-func Hint(class runner.Finding, err error, cure advice.Advice) error {
-	class.Advice = cure
-	return class.Wrap(modules.Hint(err, "%s", cure))
+func Hint(class runner.Finding, err error, cure advice.Text) error {
+	return class.WithCure(cure).Wrap(modules.Hint(err, "%s", cure))
 }
 
 // FromError returns an error as a finding of a class. The error's own code, if it has one, replaces that of the class.
 func FromError(class runner.Finding, err error) runner.Finding {
-	own := runner.AllFindings(runner.Status{}, class.Wrap(err))[0]
-	class.Code, class.Text, class.What, class.Advice = own.Code, own.Text, own.What, own.Advice
-	class.Detail, class.Harm = own.Detail, cmp.Or(own.Harm, class.Harm)
+	own := class.From(err)
+	class.Code, class.Problem, class.Harm = own.Code, own.Problem, cmp.Or(own.Harm, class.Harm)
 	return class
 }
 
 // ListTexts returns the text of each finding.
 func ListTexts(findings []runner.Finding) []string {
-	return lists.Map(findings, func(f runner.Finding) string { return f.Text })
+	return lists.Map(findings, runner.Finding.String)
 }
 
 // DescribeUnread returns the finding for a service whose files have changed since it read them.

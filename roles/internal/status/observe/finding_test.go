@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/status/observe"
@@ -29,8 +29,8 @@ func TestAnErrorKeepsItsCodeAndItsCommand(t *testing.T) {
 		"a finding":          {observe.AsError(own.Cure(what, cure)), own.Code},
 	} {
 		f := observe.FromError(class, test.err)
-		if f.Code != test.code || !f.Broken || f.What != what || f.Text != what+": run `pgrun site.yml`" ||
-			len(f.Advice) != 2 || !slices.Equal(f.Advice[1].Args, []string{"site.yml"}) {
+		if f.Code != test.code || !f.Broken || f.What.String() != what || f.String() != what+": run `pgrun site.yml`" ||
+			len(f.Advice()) != 2 || !slices.Equal(f.Advice()[1].Args, []string{"site.yml"}) {
 			t.Errorf("%s: %+v", name, f)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -16,7 +17,8 @@ func AddProgress(status *runner.Status, p gauge.Progress) {
 		return
 	}
 	p = p.CountFrom(p.Done)
-	status.Notes = append(status.Notes, runner.Note{Subject: gauge.Subject, Text: p.String(), Figures: p.Figures()})
+	status.Notes = append(status.Notes, runner.Note{Subject: gauge.Subject, Text: advice.Say(p.String()),
+		Figures: p.Figures()})
 }
 
 // WithStatus returns a service's actions, whose status also has the records, notes and findings of look. look runs

@@ -28,7 +28,7 @@ func TestLagFindings(t *testing.T) {
 	} {
 		got := LagFindings("db2", c.lag)
 		if len(got) != min(len(c.want), 1) ||
-			c.want != "" && (!strings.Contains(got[0].Text, c.want) || got[0].Broken != c.isBroken) {
+			c.want != "" && (!strings.Contains(got[0].String(), c.want) || got[0].Broken != c.isBroken) {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}
@@ -39,7 +39,7 @@ func TestOnlyARecoveryWithWALIsACause(t *testing.T) {
 		t.Errorf("a standby that waits for WAL: %+v", got)
 	}
 	got := Work{kind: pggauge.Recovery, isOffline: true}.Findings("db2")
-	if len(got) != 1 || !strings.Contains(got[0].Text, "do not restart") {
+	if len(got) != 1 || !strings.Contains(got[0].String(), "do not restart") {
 		t.Errorf("single-user mode: %+v", got)
 	}
 }

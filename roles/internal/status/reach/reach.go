@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -57,7 +57,7 @@ func Probe(ctx context.Context, o *runner.Observer, targets ...Target) []runner.
 		group.Go(func() { findings[i] = target.probe(ctx, o) })
 	}
 	group.Wait()
-	return slices.DeleteFunc(findings, func(f runner.Finding) bool { return f.Text == "" })
+	return slices.DeleteFunc(findings, func(f runner.Finding) bool { return len(f.What) == 0 })
 }
 
 func (t Target) probe(ctx context.Context, o *runner.Observer) runner.Finding {

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
@@ -42,13 +42,13 @@ func (h holder) describeSession() string {
 		h.State)
 }
 
-func (r *report) adviseEnd(h holder) advice.Advice {
+func (r *report) adviseEnd(h holder) advice.Text {
 	session := psql.Session{Login: psql.Login{Server: r.Host}, PID: h.PID, BackendStart: h.Started, XactStart: h.Began}
 	return advice.Say("to end that session, ").Add(session.AdviseEnd())
 }
 
 // explainHolder names a holder, and says how to end it.
-func (r *report) explainHolder(h holder) (name string, end advice.Advice) {
+func (r *report) explainHolder(h holder) (name string, end advice.Text) {
 	switch h.Kind {
 	case byPrepared:
 		gid := psql.Literal(h.Name)
@@ -64,7 +64,7 @@ func (r *report) explainHolder(h holder) (name string, end advice.Advice) {
 	return h.describeSession() + ", whose transaction began " + duration.Rounded(h.duration()) + " ago", r.adviseEnd(h)
 }
 
-func (r *report) explainSlot(h holder) (name string, end advice.Advice) {
+func (r *report) explainSlot(h holder) (name string, end advice.Text) {
 	drop := psql.Run(r.Host, "SELECT pg_catalog.pg_drop_replication_slot('"+h.Name+"')") // only a-z, 0-9 and _
 	switch owner := member.SlotOwners(r.View)[h.Name]; {
 	case strings.HasPrefix(h.Name, importer.Forward+"_"):
@@ -82,7 +82,7 @@ func (r *report) explainSlot(h holder) (name string, end advice.Advice) {
 	return r.explainFeedback("at the slot " + h.Name)
 }
 
-func (r *report) explainFeedback(replica string) (name string, end advice.Advice) {
+func (r *report) explainFeedback(replica string) (name string, end advice.Text) {
 	name = "the hot_standby_feedback of the replica " + journald.Clean(replica)
 	for _, peer := range r.Group("postgres") {
 		if peer.Name == replica {

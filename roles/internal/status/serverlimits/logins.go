@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/fault"
@@ -107,7 +107,7 @@ func (r *report) checkLogins() {
 }
 
 func (r *report) checkServiceRole(name string, live role) {
-	alter := func(how string) advice.Advice { // the replicas may be locked out, and cannot confirm the commit
+	alter := func(how string) advice.Text { // the replicas may be locked out, and cannot confirm the commit
 		return psql.Run(r.Host, "SET synchronous_commit TO local", "ALTER ROLE "+name+" "+how)
 	}
 	f := runner.Finding{Code: fault.ServiceLoginDenied, Object: name, Layer: runner.LayerDatabase}
@@ -144,7 +144,7 @@ func (r *report) checkPassword(wanted postgres.DatabaseRole, live role) {
 	}
 }
 
-func (r *report) addExpiring(name string, live role, isFault bool, cure advice.Advice) {
+func (r *report) addExpiring(name string, live role, isFault bool, cure advice.Text) {
 	what := "the password of " + nameRole(name) + " expires at " + live.expiry()
 	if isFault {
 		r.addFault(runner.Finding{Code: fault.PasswordExpiring, Object: name}, what, "", cure)
@@ -157,7 +157,7 @@ func (s state) findDatabase(name string) (database, bool) {
 	return lists.Find(s.Databases, func(d database) bool { return d.Name == name })
 }
 
-func (r *report) adviseAlterDatabase(name, how string) advice.Advice {
+func (r *report) adviseAlterDatabase(name, how string) advice.Text {
 	return advice.Say("unless that is wanted, ").
 		Add(psql.RunIn(r.Host, "postgres", "ALTER DATABASE "+quote.Identifier(name)+" "+how))
 }
@@ -206,7 +206,7 @@ func (r *report) checkLimits() {
 	}
 }
 
-func (r *report) addFull(code fault.Code, name, who string, limit int, cure advice.Advice) {
+func (r *report) addFull(code fault.Code, name, who string, limit int, cure advice.Text) {
 	r.addFault(newRefusal(code, name, "new clients of "+who+" are refused"),
 		fmt.Sprintf("%s has reached its connection limit of %d on %s", who, limit, r.Host.Name), "", cure)
 }

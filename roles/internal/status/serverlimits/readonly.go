@@ -7,7 +7,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
@@ -105,14 +105,14 @@ func (s ReadOnlyScope) toFinding(ctx context.Context, o *runner.Observer, databa
 }
 
 // adviseDisconnect is for PgBouncer 1.26 and later, which give each client the value that the pool has cached.
-func adviseDisconnect(v *runner.View) (cure advice.Advice) {
+func adviseDisconnect(v *runner.View) (cure advice.Text) {
 	if v.Size("poolers") == 0 {
 		return cure
 	}
 	return advice.Say("; if PgBouncer's clients then still cannot write, ").Run("reconnect.yml", "-e", "disconnect=true")
 }
 
-func (s ReadOnlyScope) adviseRemoval(ctx context.Context, o *runner.Observer) advice.Advice {
+func (s ReadOnlyScope) adviseRemoval(ctx context.Context, o *runner.Observer) advice.Text {
 	shared, _ := rest.Of(o.Host).Config(ctx, o) // a silent Patroni is another fault
 	if _, isShared := rest.Parameters(shared)[readOnlySetting]; isShared {
 		return advice.RunOn(o.Host.Name, health.Patronictl+" edit-config --force -p "+readOnlySetting+"=null")
@@ -136,7 +136,7 @@ func (x *examination) examineReadOnly(ctx context.Context) {
 	}
 	f := scopes[i].toFinding(ctx, x.Observer, x.suspect.Database)
 	if isWanted {
-		f = f.Cure(f.What, advice.Say("stop the client that writes, or turn the setting off in the inventory and ").
+		f = f.WithCure(advice.Say("stop the client that writes, or turn the setting off in the inventory and ").
 			Run("site.yml").Add(adviseDisconnect(x.View)))
 	}
 	x.findings = append(x.findings, f)
@@ -146,7 +146,7 @@ func (x *examination) examineReadOnly(ctx context.Context) {
 var plainName = regexp.MustCompile(`^[a-z0-9_]*$`)
 
 // adviseReset also ends the idle sessions, since those of a pool would keep the setting.
-func (s ReadOnlyScope) adviseReset(v *runner.View) advice.Advice {
+func (s ReadOnlyScope) adviseReset(v *runner.View) advice.Text {
 	if !plainName.MatchString(s.Database + s.Role) {
 		return advice.Say("reset it with ALTER DATABASE or ALTER ROLE, and let the clients reconnect")
 	}

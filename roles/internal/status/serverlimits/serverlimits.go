@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/roles/internal/journald"
@@ -83,7 +83,7 @@ func query[T queryResult](ctx context.Context, o *runner.Observer, database, tex
 }
 
 // addFault adds a cause. detail may be empty.
-func (r *report) addFault(f runner.Finding, what, detail string, cure advice.Advice) {
+func (r *report) addFault(f runner.Finding, what, detail string, cure advice.Text) {
 	if f.Kind = runner.FaultCause; f.Stops|f.Hinders != 0 {
 		f.Layer = runner.LayerClients
 	}
@@ -93,7 +93,7 @@ func (r *report) addFault(f runner.Finding, what, detail string, cure advice.Adv
 }
 
 func (r *report) addNote(subject, text string) {
-	r.notes = append(r.notes, runner.Note{Subject: subject, Text: text})
+	r.notes = append(r.notes, runner.Note{Subject: subject, Text: advice.Say(text)})
 }
 
 func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04Z") }

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
@@ -75,7 +76,7 @@ func (s scenario) report(t *testing.T) (text string, scripts []string) {
 		lines = append(lines, fmt.Sprintf("%s %s: %s", f.Code, writes, f.Text))
 	}
 	for _, note := range notes {
-		lines = append(lines, "note: "+note.Text)
+		lines = append(lines, advice.Format("note: %s", note.Text).String())
 	}
 	return strings.Join(lines, "\n"), scripts
 }

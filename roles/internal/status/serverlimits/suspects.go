@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/status/pgcodes"
@@ -43,8 +43,8 @@ func ExamineSuspects(ctx context.Context, server *sessions.Server, logged *logfa
 			if !slices.ContainsFunc(slices.Concat(known, logged.Findings), func(other runner.Finding) bool {
 				return other.Code == f.Code && other.Object == f.Object
 			}) {
-				detail := strings.TrimSpace("The " + nameRole(s.Role) + " had " + s.Errors + ". " + f.Detail)
-				logged.Findings = append(logged.Findings, f.Cure(f.What, f.Advice).Explain("%s", detail))
+				detail := strings.TrimSpace("The " + nameRole(s.Role) + " had " + s.Errors + ". " + f.Why.String())
+				logged.Findings = append(logged.Findings, f.Explain("%s", detail))
 			}
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/roles/internal/member"
@@ -58,13 +58,13 @@ func (x *examination) isRoleListed() bool {
 	return slices.ContainsFunc(x.section.Roles, func(r postgres.DatabaseRole) bool { return r.Name == x.suspect.Role })
 }
 
-func (x *examination) adviseAlterRole(how string) advice.Advice {
+func (x *examination) adviseAlterRole(how string) advice.Text {
 	return psql.RunIn(x.Host, "postgres", "ALTER ROLE "+quote.ShownIdentifier(x.suspect.Role)+" "+how)
 }
 
 func (x *examination) checkDenial(live login) {
 	name, who, where := x.suspect.Role, nameRole(x.suspect.Role), nameDatabase(live.Database.Name)
-	admit := func(how string) advice.Advice {
+	admit := func(how string) advice.Text {
 		return advice.Say("to let it log in, ").Add(x.adviseAlterRole(how)).
 			Say("; or, if it is locked out on purpose, add it to postgres.roles with nologin: true")
 	}
@@ -96,7 +96,7 @@ func (x *examination) checkSuspectLimits(live login) {
 	}
 }
 
-func (x *examination) adviseRoleLimit(live role) (cure advice.Advice) {
+func (x *examination) adviseRoleLimit(live role) (cure advice.Text) {
 	if live.Limit > 0 {
 		cure = psql.Sessions{Server: x.Host, Role: x.suspect.Role}.AdviseEnd().Say("; or, ")
 	}

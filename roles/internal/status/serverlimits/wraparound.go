@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/fault"
@@ -129,7 +129,7 @@ SELECT pg_catalog.json_build_object(
 `
 
 // explainAge returns what keeps vacuum from freezing the oldest database, and the cure.
-func (r *report) explainAge(ctx context.Context, c counter) (why string, cure advice.Advice) {
+func (r *report) explainAge(ctx context.Context, c counter) (why string, cure advice.Text) {
 	vacuum := r.adviseVacuum(c)
 	for _, h := range r.state.Holders {
 		if h.Age >= minHolderAge {
@@ -175,7 +175,7 @@ func (r *report) explainAutovacuum(tables oldTables) string {
 
 // adviseVacuum has no ANALYZE and no truncation, which need transaction IDs. It covers all databases, since what held
 // one back has usually held the others.
-func (r *report) adviseVacuum(c counter) advice.Advice {
+func (r *report) adviseVacuum(c counter) advice.Text {
 	options := "-c statement_timeout=0"
 	if c.isMultixact() { // members can run out at any age
 		options += " -c vacuum_multixact_freeze_min_age=0 -c vacuum_multixact_freeze_table_age=0"
@@ -186,7 +186,7 @@ func (r *report) adviseVacuum(c counter) advice.Advice {
 		options, server.Bin, server.Port))
 }
 
-func (r *report) explainTempTables(c counter, tables []tempTable) (why string, cure advice.Advice) {
+func (r *report) explainTempTables(c counter, tables []tempTable) (why string, cure advice.Text) {
 	first := tables[0]
 	why = "autovacuum cannot freeze the temporary table " + journald.Clean(first.Schema+"."+first.Name)
 	if first.Session.PID != 0 {
@@ -206,7 +206,7 @@ func (r *report) explainTempTables(c counter, tables []tempTable) (why string, c
 
 // adviseSingleUser drops temporary tables after the stop. Neither the end of their session nor autovacuum can, for lack
 // of a transaction ID. The paused Patroni starts the server again, whether or not that has worked.
-func (r *report) adviseSingleUser(database string, tables []tempTable) advice.Advice {
+func (r *report) adviseSingleUser(database string, tables []tempTable) advice.Text {
 	schemas := lists.Map(tables, func(table tempTable) string { return table.Schema })
 	server := member.Server(r.View)
 	program := func(name string) string {

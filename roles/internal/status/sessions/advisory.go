@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/status/observed"
 	"github.com/pgrun/pgrun/internal/status/pgcodes"
@@ -119,7 +119,7 @@ func describeLeftLock(holder session) observed.SessionState {
 	}
 }
 
-func adviseUnlock() advice.Advice {
+func adviseUnlock() advice.Text {
 	return advice.Say("if the work under the lock is over, ").
 		Add(pooling.AdviseReconnect("use pg_advisory_xact_lock, and give migrations " + pooling.UseDirect))
 }

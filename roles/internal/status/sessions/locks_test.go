@@ -105,9 +105,9 @@ func TestQueues(t *testing.T) {
 			h := newHost()
 			h.table = c.table
 			f, ends := h.checkFault(t, c.want...), 0
-			_, rest, _ := strings.Cut(f.Text, "pg_terminate_backend(pid) FROM pg_catalog.pg_stat_activity WHERE pid = ")
+			_, rest, _ := strings.Cut(f.String(), "pg_terminate_backend(pid) FROM pg_catalog.pg_stat_activity WHERE pid = ")
 			fmt.Sscan(rest, &ends)
-			if ends != c.ends || f.Broken || f.Settles != 0 || strings.Contains(f.Text, "secret") {
+			if ends != c.ends || f.Broken || f.Settles != 0 || strings.Contains(f.String(), "secret") {
 				t.Errorf("%+v", f)
 			}
 		})
@@ -157,7 +157,7 @@ func TestLongestQueuesComeFirst(t *testing.T) {
 	}
 	found, _ := h.findWaits(t)
 	if len(found) != 3 || found[0].Object != "5" || found[0].Hinders != runner.Writes ||
-		!strings.Contains(found[2].Text, "5 queues in all") {
+		!strings.Contains(found[2].String(), "5 queues in all") {
 		t.Errorf("%+v", found)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/status/observed"
 	"github.com/pgrun/pgrun/internal/status/pgcodes"
@@ -59,7 +60,7 @@ func (s *Server) ExaminePoolSuspects(ctx context.Context, suspects []logfaults.P
 		m := suspect.Last
 		who := fmt.Sprintf("role %q in database %q", journald.Clean(m.User), journald.Clean(m.Database))
 		if suspect.Cause == pgcodes.ForeignTimeout {
-			notes = append(notes, runner.Note{Subject: "errors", Text: fmt.Sprintf("%s had %s. If it has not set that "+
+			notes = append(notes, runner.Note{Subject: "errors", Text: advice.Format("%s had %s. If it has not set that "+
 				"timeout, another client has left it in PgBouncer's pool, and reconnect.yml removes it", who, suspect.Errors)})
 			continue
 		}
@@ -72,7 +73,7 @@ func (s *Server) ExaminePoolSuspects(ctx context.Context, suspects []logfaults.P
 		cause := found.confirmCause(suspect)
 		if cause == pgcodes.NotByPool {
 			if suspect.Cause == pgcodes.HiddenRelation && found.Exists {
-				notes = append(notes, runner.Note{Subject: "errors", Text: fmt.Sprintf("%s had %s. The relation is outside "+
+				notes = append(notes, runner.Note{Subject: "errors", Text: advice.Format("%s had %s. The relation is outside "+
 					"its search_path, and a SET does not last in PgBouncer's pool, so set search_path in the role's settings",
 					who, suspect.Errors)})
 			}

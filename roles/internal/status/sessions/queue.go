@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
@@ -165,11 +165,11 @@ func (s *Server) identify(o *owner) psql.Session {
 	return psql.Session{Login: s.Login(), PID: o.PID, BackendStart: o.Began, XactStart: o.Xact}
 }
 
-func (s *Server) adviseQueue(ctx context.Context, q *queue) advice.Advice {
+func (s *Server) adviseQueue(ctx context.Context, q *queue) advice.Text {
 	head, first := q.head, q.findFirst()
 	cancel := advice.Say(fmt.Sprintf("to cancel the statement of PID %d, which waits first, ", first.PID)).
 		Add(s.identify(first).AdviseCancel())
-	var cure advice.Advice
+	var cure advice.Text
 	switch {
 	case head.prepared != nil:
 		login := s.Login()
@@ -202,7 +202,7 @@ func (s *Server) adviseQueue(ctx context.Context, q *queue) advice.Advice {
 }
 
 // adviseReplayLock never ends the startup process: that would stop the replica.
-func (s *Server) adviseReplayLock(ctx context.Context, l *lock) advice.Advice {
+func (s *Server) adviseReplayLock(ctx context.Context, l *lock) advice.Text {
 	cure := advice.Say("let that transaction finish, or end it")
 	cluster, _ := rest.Of(s.Host).Cluster(ctx, s) // other findings report a missing leader
 	for p := range s.Each("postgres") {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/status/pgcodes"
@@ -176,12 +176,12 @@ func findCommonest(list []session) session {
 	return list[slices.IndexFunc(list, func(p session) bool { return counts[p.Event] == most })]
 }
 
-func (s *Server) adviseDisk() advice.Advice {
+func (s *Server) adviseDisk() advice.Text {
 	return advice.Say("find out whether the disk is overloaded, throttled, frozen or failing; "+
 		"for the kernel's errors, see ").CommandOn(s.Host.Name, "sudo dmesg -T -l err,warn")
 }
 
-func adviseWait(p session) advice.Advice {
+func adviseWait(p session) advice.Text {
 	switch {
 	case p.Type == "BufferPin" || p.Event == "BufferCleanup":
 		return advice.Say("end the open cursor or the long query that reads the same table; ")

@@ -2,11 +2,11 @@ package sessions
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/status/observed"
 	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/roles/internal/journald"
@@ -142,5 +142,5 @@ func addMasked(status *runner.Status, statements []observed.Statement) {
 }
 
 func addNote(status *runner.Status, format string, args ...any) {
-	status.Notes = append(status.Notes, runner.Note{Subject: "statements", Text: fmt.Sprintf(format, args...)})
+	status.Notes = append(status.Notes, runner.Note{Subject: "statements", Text: advice.Format(format, args...)})
 }

@@ -9,7 +9,7 @@ import (
 	"path"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -32,7 +32,7 @@ func NewProbe(o *runner.Observer, user string) *Probe {
 }
 
 // AdviseCommand returns a command on this host. It quotes the arguments.
-func (p *Probe) AdviseCommand(command string, args ...string) advice.Advice {
+func (p *Probe) AdviseCommand(command string, args ...string) advice.Text {
 	for _, arg := range args {
 		command += " " + quote.ShellIfNeeded(arg)
 	}
@@ -118,7 +118,7 @@ func (p *Probe) RequireFile(ctx context.Context, name string) {
 }
 
 // RequireWritable checks that the user can write to a path, if it exists.
-func (p *Probe) RequireWritable(ctx context.Context, name string, cure advice.Advice) {
+func (p *Probe) RequireWritable(ctx context.Context, name string, cure advice.Text) {
 	if why := p.whyDenied(ctx, name, mayWrite); why != "" {
 		p.Add(why, cure)
 	}
@@ -170,7 +170,7 @@ func (p *Probe) RequireProgram(ctx context.Context, program, packageName string)
 
 // AdviseUnpack returns how to get one file of an installed package back, or nil if that has no such file. Reinstalling
 // the package would restart its service.
-func (p *Probe) AdviseUnpack(ctx context.Context, file, packageName string) advice.Advice {
+func (p *Probe) AdviseUnpack(ctx context.Context, file, packageName string) advice.Text {
 	version, _ := apt.InstalledVersion(ctx, p, packageName)
 	files, _ := p.ReadFile(ctx, "/var/lib/dpkg/info/"+packageName+".list", modules.MaxFile)
 	if version == "" || !strings.Contains(string(files), file+"\n") {

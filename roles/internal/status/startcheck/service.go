@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
@@ -101,7 +101,7 @@ func (s Service) validateConfig(ctx context.Context, p *Probe, text []byte) {
 	if why == "" {
 		return
 	}
-	var cure advice.Advice
+	var cure advice.Text
 	// site.yml does not overwrite a file without pgrun's header.
 	if first, _, _ := strings.Cut(string(text), "\n"); s.HasIdentity || !strings.Contains(first, "Written by pgrun") {
 		cure = p.AdviseCommand("sudo mv", s.Config, s.Config+".broken")

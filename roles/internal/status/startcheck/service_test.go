@@ -64,7 +64,7 @@ func TestObstaclesAreNamed(t *testing.T) {
 		h, o, action := startProxy()
 		damage(h)
 		found := runner.AllFindings(action.Show(t.Context(), o))
-		if len(found) != 1 || !strings.Contains(found[0].Text, want) || strings.Contains(found[0].Text, "secret") {
+		if len(found) != 1 || !strings.Contains(found[0].String(), want) || strings.Contains(found[0].String(), "secret") {
 			t.Errorf("want %q, got %+v", want, found)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/runner"
@@ -32,7 +32,7 @@ type Checker interface {
 type Obstacle struct {
 	What string
 	// Cure must precede site.yml. It is empty if site.yml alone removes the obstacle.
-	Cure advice.Advice
+	Cure advice.Text
 }
 
 // Result is what a Checker has found.
@@ -56,7 +56,7 @@ func (r Result) Findings(host string) []runner.Finding {
 	if r.Class.Code != "" {
 		f = r.Class
 	}
-	var cure advice.Advice
+	var cure advice.Text
 	var others []string
 	for i, obstacle := range r.Obstacles {
 		if step := obstacle.Cure.String(); !strings.Contains(cure.String(), step) {
@@ -96,7 +96,7 @@ func Action(list func(*runner.View) []Checker) runner.Action {
 }
 
 // Add records an obstacle, once.
-func (p *Probe) Add(what string, cure advice.Advice) {
+func (p *Probe) Add(what string, cure advice.Text) {
 	if !slices.ContainsFunc(p.Obstacles, func(known Obstacle) bool { return known.What == what }) {
 		p.Obstacles = append(p.Obstacles, Obstacle{what, cure})
 	}

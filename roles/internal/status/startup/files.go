@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
@@ -113,7 +113,7 @@ func (c *configuration) listIncluded(ctx context.Context, e entry) (files []stri
 
 // adviseInclude returns the cure for a file that cannot be included. If postgresql.base.conf is missing, Patroni
 // renames postgresql.conf to it, and within seconds overwrites its backup with that.
-func (c *configuration) adviseInclude(ctx context.Context, e entry, file string) advice.Advice {
+func (c *configuration) adviseInclude(ctx context.Context, e entry, file string) advice.Text {
 	if file != c.locate(baseFile) {
 		return advice.Say("repair that file; otherwise, ").Add(c.adviseRemoval(ctx, e))
 	}
@@ -129,7 +129,7 @@ func (c *configuration) adviseInclude(ctx context.Context, e entry, file string)
 }
 
 // adviseRemoval returns how to take a line out of the configuration.
-func (c *configuration) adviseRemoval(ctx context.Context, e entry) advice.Advice {
+func (c *configuration) adviseRemoval(ctx context.Context, e entry) advice.Text {
 	if e.file == c.locate(mainFile) && c.isSetByPatroni(ctx, e.name) {
 		return advice.Say("correct " + e.name + " in the inventory, or with patronictl edit-config if it was set there")
 	}

@@ -48,7 +48,7 @@ func checkMember(t *testing.T, h *fake.Host, want string) {
 	s := server{Server: postgres.Server{Bin: bin, Data: data, Major: 17}}
 	var got string
 	for _, f := range s.Check(t.Context(), o, startcheck.OnSuspicion).Findings("db1") {
-		got += f.Text
+		got += f.String()
 	}
 	if !strings.Contains(got, want) || want == "" && got != "" {
 		t.Errorf("got %q, want %q", got, want)

@@ -3,6 +3,7 @@ package clientslot
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -29,7 +30,7 @@ func UntilCreated(t *runner.Target, names []string) modules.Module {
 			}
 			missing := "Patroni has not created the slot " + name + " yet: slot creation waits for open transactions"
 			if len(live.Prepared) > 0 {
-				missing += ", also for these prepared ones: " + live.Prepared.Advice()
+				missing += fmt.Sprintf(", also for these prepared ones: %s", live.Prepared.Advice())
 			}
 			return missing, nil
 		}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/member"
@@ -57,7 +57,7 @@ func FindUndeclared(live member.LiveSlots, shared settings.Map, expendable []str
 	return faults
 }
 
-func adviseRecreating(slot string) advice.Advice {
+func adviseRecreating(slot string) advice.Text {
 	return advice.Say("stop the client, and to drop the slot, ").
 		Run("site.yml", "-e", "{patroni: {slots: {"+slot+": {state: absent}}}}").
 		Say("; then, to create it again, ").Run("site.yml").

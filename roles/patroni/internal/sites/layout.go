@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/runner"
@@ -130,7 +131,7 @@ func (l Layout) Losses(c Commits) []runner.Note {
 		} else {
 			text += "; no acknowledged commit is lost"
 		}
-		notes = append(notes, runner.Note{Subject: "site " + s.name, Text: text, Figures: map[string]int64{
+		notes = append(notes, runner.Note{Subject: "site " + s.name, Text: advice.Say(text), Figures: map[string]int64{
 			"survives": boolToInt(len(obstacles) == 0), "loses_commits": boolToInt(loses),
 		}})
 	}

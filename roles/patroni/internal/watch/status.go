@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/hostcmd/failover"
 	"github.com/pgrun/pgrun/modules"

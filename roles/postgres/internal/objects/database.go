@@ -198,7 +198,7 @@ func (w *Wanted) RefuseUncreatable(ctx context.Context, reader modules.Reader, l
 
 func (has serverInventory) refuseUncreatable(d Database) error {
 	if d.Tablespace != "" && !slices.Contains(has.Tablespaces, d.Tablespace) {
-		return runner.Refuse("the database %s needs the tablespace %s, which neither postgres.tablespaces nor the cluster "+
+		return runner.Refusing("the database %s needs the tablespace %s, which neither postgres.tablespaces nor the cluster "+
 			"has%s", d.Name, d.Tablespace, config.DidYouMean(d.Tablespace, has.Tablespaces))
 	}
 	language, _, _ := strings.Cut(strings.ToLower(strings.ReplaceAll(d.ICULocale, "_", "-")), "-")

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
@@ -138,20 +138,20 @@ func (d Role) refuseSessions(live *liveRole) error {
 }
 
 // adviseRelease returns the statements that free a role from its objects and privileges in each database.
-func (w *Wanted) adviseRelease(held []roleDependency) (steps []string) {
+func (w *Wanted) adviseRelease(held []roleDependency) (steps []advice.Text) {
 	for _, h := range held {
 		ownsMore := slices.ContainsFunc(held, func(other roleDependency) bool {
 			return other.Role == h.Role && other.Database == h.Database && other.Kind == owns
 		})
-		purpose, statements := "to revoke the role's privileges", "`DROP OWNED BY "+quote.ShownIdentifier(h.Role)+"`"
+		purpose, statements := "to revoke the role's privileges", advice.Format("run `DROP OWNED BY %s`",
+			quote.ShownIdentifier(h.Role))
 		if ownsMore {
 			purpose = "to transfer the role's objects and then revoke its privileges"
-			statements = fmt.Sprintf("`REASSIGN OWNED BY %s TO %s` and then %s",
+			statements = advice.Format("run `REASSIGN OWNED BY %s TO %s` and then %s",
 				quote.ShownIdentifier(h.Role), w.chooseHeir(h.Database), statements)
 		}
 		database := quote.ShownIdentifier(cmp.Or(h.Database, "postgres"))
-		step := fmt.Sprintf("%s, connect to database %s and run %s", purpose, database, statements)
-		steps = lists.AppendNew(steps, step)
+		steps = append(steps, advice.Format("%s, connect to database %s and %s", purpose, database, statements))
 	}
 	return steps
 }
@@ -191,8 +191,7 @@ func (w *Wanted) refuseDependencies(
 	}
 	refusal := runner.Refusing("roles with state: absent cannot be dropped while objects depend on them").
 		Because("%s", strings.Join(list, "; "))
-	refusal.Steps = w.adviseRelease(held)
-	return refusal.Next("or set `nologin: true` instead of `state: absent`")
+	return refusal.Advise(w.adviseRelease(held)...).Next("or set `nologin: true` instead of `state: absent`")
 }
 
 // checkDrop returns an error if the database must not be dropped. The operator must confirm the drop by setting

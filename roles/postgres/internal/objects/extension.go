@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/postgres/internal/tuning"
@@ -242,14 +243,14 @@ func (e Extension) createInPlaceSQL(live liveExtension) string {
 
 // refuseOpenSchema returns the refusal for a schema in which non-superusers can create functions. The extension's
 // script could call those functions as a superuser.
-func (e Extension) refuseOpenSchema(database, schema, which string) *runner.Refusal {
+func (e Extension) refuseOpenSchema(database, schema, which string) *advice.Problem {
 	return runner.Refusing("the script of extension %q cannot run safely", e.Name).
 		Because("it runs as a superuser, but in the database %s other roles may create functions in the schema %s, %s",
 			database, schema, which)
 }
 
 // refuseOpenDependency is like refuseOpenSchema, for the schema of a required extension.
-func (e Extension) refuseOpenDependency(database string, live liveExtension) *runner.Refusal {
+func (e Extension) refuseOpenDependency(database string, live liveExtension) *advice.Problem {
 	return runner.Refusing("the script of extension %q cannot run safely", e.Name).
 		Because("it runs as a superuser, and in the database %s it would look for functions in the schema %s. "+
 			"That schema holds a required extension, and other roles may create functions in it", database, live.Beside)
@@ -262,13 +263,13 @@ func (e Extension) refuseCreation(database string) error {
 		Next("%s", e.adviseByHand(database))
 }
 
-func (e Extension) adviseByHand(database string) string {
+func (e Extension) adviseByHand(database string) advice.Text {
 	in := ""
 	if e.Schema != "" {
 		in = " SCHEMA " + quote.ShownIdentifier(e.Schema)
 	}
-	return "or, if you trust those roles, connect as postgres to the database " + database +
-		" and run `CREATE EXTENSION " + quote.ShownIdentifier(e.Name) + in + " CASCADE`"
+	return advice.Format("or, if you trust those roles, connect as postgres to the database %s and run `CREATE "+
+		"EXTENSION %s%s CASCADE`", database, quote.ShownIdentifier(e.Name), in)
 }
 
 // needsRestartFirst reports whether an extension is configured for preloading but the server has not restarted since.

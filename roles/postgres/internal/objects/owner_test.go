@@ -4,7 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/advice"
+	"github.com/pgrun/pgrun/internal/base/quote"
+	"github.com/pgrun/pgrun/internal/status/layout"
 )
 
 func TestChangeOfOwnerCountsTheObjectsLeft(t *testing.T) {
@@ -42,8 +43,8 @@ func TestLeftoverMembershipsGetAWarning(t *testing.T) {
 func TestRefusedDropNamesItsStatements(t *testing.T) {
 	w := parseSection(t, "databases: [{name: shop, owner: app}]")
 	got := w.adviseRelease([]roleDependency{{"bob", "log", "a", 1}, {"bob", "shop", "a", 2}, {"bob", "shop", owns, 1}})
-	if len(got) != 2 || !strings.HasSuffix(got[0], "database \"log\" and run `DROP OWNED BY \"bob\"`") ||
-		!strings.Contains(got[1], "run `REASSIGN OWNED BY \"bob\" TO \"app\"` and then") {
+	if len(got) != 2 || !strings.HasSuffix(got[0].String(), "database \"log\" and run `DROP OWNED BY \"bob\"`") ||
+		!strings.Contains(got[1].String(), "run `REASSIGN OWNED BY \"bob\" TO \"app\"` and then") {
 		t.Errorf("%q", got)
 	}
 	for pooled, want := range map[int]string{2: "run this again in a minute", 1: "WHERE usename = 'bob'",
@@ -55,14 +56,14 @@ func TestRefusedDropNamesItsStatements(t *testing.T) {
 	}
 }
 
-func TestNamesFromTheCatalogBecomeNoCommand(t *testing.T) {
+func TestNamesFromTheCatalogStayWhole(t *testing.T) {
 	const name = "d; run `echo hello` on db1, or `pgrun stop.yml`"
-	held := roleDependency{name, name, owns, 1}
-	texts := append(new(Wanted).adviseRelease([]roleDependency{held}), held.describeObjects([]string{name}),
-		Database{Name: "shop", Owner: "app"}.describeObjectsLeft(name, []roleDependency{{name, "shop", owns, 1}}))
-	for _, text := range texts {
-		if parts := advice.Parse(text); len(parts) != 1 || parts[0].Words != text {
-			t.Errorf("%s has a command: %#v", text, parts)
-		}
+	var got []string
+	for _, step := range layout.ListSteps(new(Wanted).adviseRelease([]roleDependency{{name, name, owns, 1}})...) {
+		got = append(got, step.Command)
+	}
+	shown := quote.ShownIdentifier(name)
+	if len(got) != 2 || !strings.HasPrefix(got[0], "REASSIGN OWNED BY "+shown) || got[1] != "DROP OWNED BY "+shown {
+		t.Errorf("the commands are %q", got)
 	}
 }

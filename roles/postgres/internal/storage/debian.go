@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/guard/foreign"
 	"github.com/pgrun/pgrun/modules"
@@ -103,7 +104,7 @@ func (f *debianCluster) refuseConflict(ctx context.Context, r modules.Reader, po
 	if value := lastValue(confData, f.conf); value != "" {
 		at = path.Clean(strings.TrimSpace(value))
 	}
-	var refusal *runner.Refusal
+	var refusal *advice.Problem
 	switch {
 	case at == data:
 		refusal = runner.Refusing("the Debian-managed cluster %s/%s has the data directory %s, which pgrun would use",

@@ -9,6 +9,7 @@ import (
 	"path"
 	"slices"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -95,7 +96,7 @@ func refuseForeignDataDir(o *runner.Observer, dir, owner string) error {
 		Next("or, if everything in it belongs to PostgreSQL, run `chown postgres:postgres %s`", dir)
 }
 
-func refuseForeignDir(o *runner.Observer, dir, owner string) *runner.Refusal {
+func refuseForeignDir(o *runner.Observer, dir, owner string) *advice.Problem {
 	return runner.Refusing("%s on %s belongs to %s and is not empty", dir, o.Host.Name, owner).
 		Because("pgrun does not change the owner of such a directory")
 }

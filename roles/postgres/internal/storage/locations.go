@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -176,7 +177,7 @@ func refuseUnmounted(ctx context.Context, o *runner.Observer, dir string) error 
 	if err != nil || why == "" {
 		return err
 	}
-	return runner.Refuse("%s", why)
+	return runner.Refusing("%s", why)
 }
 
 // refuseUnusable refuses a directory that postgres cannot access. It also refuses one that a restore or a
@@ -189,7 +190,8 @@ func refuseUnusable(ctx context.Context, o *runner.Observer, what, dir string) e
 	if err == nil && why == "" {
 		closed := func(s *modules.Stat) bool { return s.Mode.IsDir() && s.Owner != Account && s.Mode&0o011 == 0 }
 		if why, err = findAncestor(ctx, o, dir, closed); why != "" {
-			why = "postgres may not enter " + why + ": run `chmod o+x " + why + "`"
+			return runner.Refusing("%s on %s cannot hold %s", dir, o.Host.Name, what).
+				Because("postgres may not enter %s", why).Next("run `chmod o+x %s`", quote.ShellIfNeeded(why))
 		}
 	}
 	if err != nil || why == "" {

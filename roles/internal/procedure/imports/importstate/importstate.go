@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"fmt"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
@@ -137,7 +138,7 @@ func (p *Plan) Write(ctx context.Context, h modules.Host, o *runner.Observer) er
 	if p.journal == nil {
 		p.journal = &runner.Journal{Procedure: Name, Step: Begin, Owner: o.Operator}
 	}
-	p.journal.What, p.Nonce = p.Describe(), rand.Text()
+	p.journal.What, p.Nonce = p.Describe().String(), rand.Text()
 	return procedure.Write(ctx, h, o.View, p.journal, p)
 }
 
@@ -170,9 +171,9 @@ func (p *Plan) Close(ctx context.Context, h modules.Host, v *runner.View) error 
 }
 
 // Describe says where the import stands, and what comes next.
-func (p *Plan) Describe() string {
+func (p *Plan) Describe() advice.Text {
 	state, next := p.describeState()
-	return state + "; " + next
+	return advice.Format("%s; %s", state, next)
 }
 
 // Refuse returns a refusal that is explained by the import's state.
@@ -181,27 +182,29 @@ func (p *Plan) Refuse(headline string) error {
 	return runner.Refusing("%s", headline).Because("%s", state).Next("%s", next)
 }
 
-func (p *Plan) describeState() (state, next string) {
+func (p *Plan) describeState() (state string, next advice.Text) {
 	source := p.Source.String()
 	switch p.Phase {
 	case Following:
 		if !p.IsCopied {
-			return "the cluster is being imported from " + source, "to join or continue the copy, run `pgrun import.yml`"
+			return "the cluster is being imported from " + source, advice.Format("to join or continue the copy, run `pgrun " +
+				"import.yml`")
 		}
 		return "the cluster follows " + source + ", and is closed to clients",
-			"to move the clients, run `pgrun import-switchover.yml`"
+			advice.Format("to move the clients, run `pgrun import-switchover.yml`")
 	case Switching, Opening:
-		return "the switchover from " + source + " has not finished", "to continue, run `pgrun import-switchover.yml`"
+		return "the switchover from " + source + " has not finished",
+			advice.Format("to continue, run `pgrun import-switchover.yml`")
 	case Switched, Finishing:
 		if p.IsForced || p.HasLeftovers {
 			return "the cluster has taken over without " + source,
-				"to end the import, run `pgrun import-switchover.yml -e finish=true -e ignore=source`"
+				advice.Format("to end the import, run `pgrun import-switchover.yml -e finish=true -e ignore=source`")
 		}
 		return "the cluster has taken over from " + source,
-			"to end the import, run `pgrun import-switchover.yml -e finish=true`"
+			advice.Format("to end the import, run `pgrun import-switchover.yml -e finish=true`")
 	case SwitchingBack, Undoing:
-		return "the rollback to " + source + " has not finished", "to continue, run `pgrun import-undo.yml`"
+		return "the rollback to " + source + " has not finished", advice.Format("to continue, run `pgrun import-undo.yml`")
 	}
 	return "the import from " + source + " was rolled back, and the cluster stays closed to clients",
-		"to begin again, run `pgrun import.yml`"
+		advice.Format("to begin again, run `pgrun import.yml`")
 }

@@ -3,6 +3,7 @@ package importstate
 import (
 	"context"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/journal"
@@ -28,20 +29,25 @@ func RefuseOther(j *runner.Journal) error {
 	if !IsOpen(j) {
 		return nil
 	}
-	return runner.Refusing("an import is open, and a cluster has one procedure at a time").Next("%s", j.What)
+	p, err := Decode(j)
+	if err != nil {
+		return err
+	}
+	return runner.Refusing("an import is open, and a cluster has one procedure at a time").Advise(p.Describe())
 }
 
 // DescribeAbsence says what it means for the source if this cluster is stopped or destroyed, or returns "".
-func (p *Plan) DescribeAbsence() string {
+func (p *Plan) DescribeAbsence() advice.Text {
 	source := "the source of the import, " + p.Source.String()
 	slots := "the slots on " + source + ", keep its WAL while this cluster is gone, until its disk is full"
 	switch {
 	case p.Phase == Undone:
-		return ""
+		return nil
 	case p.Phase == Following:
-		return slots + ". To drop them while this cluster still runs, run `pgrun import-undo.yml`"
+		return advice.Format("%s. To drop them while this cluster still runs, run `pgrun import-undo.yml`", slots)
 	case p.Phase == Finishing || p.Phase == Switched && p.IsClean:
-		return source + ", keeps blocking connections, so neither side accepts writes. At present, " + p.Describe()
+		return advice.Format("%s, keeps blocking connections, so neither side accepts writes. At present, %s", source,
+			p.Describe())
 	}
-	return slots + ", and it may keep blocking connections. At present, " + p.Describe()
+	return advice.Format("%s, and it may keep blocking connections. At present, %s", slots, p.Describe())
 }

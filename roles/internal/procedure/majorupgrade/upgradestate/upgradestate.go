@@ -3,9 +3,11 @@ package upgradestate
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/journal"
@@ -68,7 +70,7 @@ func Procedure() runner.Procedure {
 	}
 	return runner.Procedure{
 		Name: Name, Playbook: "major-upgrade.yml", UndoPlaybook: "major-upgrade-undo.yml",
-		Scope: runner.AllHosts, Occupies: "postgres", Stuck: adviseStuck,
+		Scope: runner.AllHosts, Occupies: "postgres", Stuck: adviseStuck, Parking: describeParking,
 		Steps: steps(Rehearse, Begin, Detach, Stop, Convert, Link, Repoint, Lead, Return, Rejoin, Returned, Follow, Stanza,
 			Serve, Analyze, Finish, Clean, Close, Advise),
 		Undo: steps(Return, Rejoin, Returned, Undoable, Undo, Halt, Repoint, Revive, Recopy, Stanza, Close),
@@ -80,7 +82,7 @@ func Procedure() runner.Procedure {
 }
 
 // adviseStuck returns the advice for an interrupted upgrade that can no longer roll back without data loss.
-func adviseStuck(_ *runner.View, j runner.Journal) *runner.Refusal {
+func adviseStuck(_ *runner.View, j runner.Journal) *advice.Problem {
 	open := runner.Refusing("%s, and that has not finished", j.What)
 	switch j.Step {
 	case undoingStep:
@@ -181,7 +183,7 @@ func Read(ctx context.Context, send api.Sender, v *runner.View) (*Plan, error) {
 
 // Unfinished returns the refusal that blocks other runs while an upgrade is unfinished. It works without an etcd
 // quorum, and returns nil if etcd does not respond.
-func Unfinished(ctx context.Context, send api.Sender, v *runner.View) *runner.Refusal {
+func Unfinished(ctx context.Context, send api.Sender, v *runner.View) *advice.Problem {
 	j, _ := journal.Glance(ctx, api.Of(v, send), v)
 	if j == nil || j.Procedure != Name {
 		return nil
@@ -207,7 +209,7 @@ func (p *Plan) Write(ctx context.Context, h modules.Host, o *runner.Observer) er
 	case Upgraded, Finishing:
 		j.Step = Serve
 		if p.Kept != "" {
-			j.Parked, j.What = []string{p.Kept}, p.describeRollbackReplica()
+			j.Parked, j.What = []string{p.Kept}, p.describeRollbackReplica().String()
 		}
 	case Undoing, Undone:
 		j.Step, j.What = undoingStep, fmt.Sprintf("the upgrade to PostgreSQL %d is being rolled back", p.To)
@@ -220,16 +222,24 @@ func (p *Plan) Write(ctx context.Context, h modules.Host, o *runner.Observer) er
 	return procedure.Write(ctx, h, o.View, j, p)
 }
 
-func (p Plan) describeRollbackReplica() string {
-	finish := "`pgrun major-upgrade.yml -e finish=true`"
+func (p Plan) describeRollbackReplica() advice.Text {
+	finish := advice.Command("major-upgrade.yml", "-e", "finish=true")
 	if p.Phase == Finishing {
-		return fmt.Sprintf("%s is being upgraded to PostgreSQL %d: %s resumes that", p.Kept, p.To, finish)
+		return advice.Format("%s is being upgraded to PostgreSQL %d: %s resumes that", p.Kept, p.To, finish)
 	}
-	return fmt.Sprintf("%s is stopped on PostgreSQL %d, as the rollback replica: %s upgrades it to %d, "+
+	return advice.Format("%s is stopped on PostgreSQL %d, as the rollback replica: %s upgrades it to %d, "+
 		"and major-upgrade-undo.yml rolls back to it", p.Kept, p.From, finish, p.To)
 }
 
 // Close deletes the procedure state.
 func (p *Plan) Close(ctx context.Context, h modules.Host, v *runner.View) error {
 	return journal.Close(ctx, h, v, p.journal)
+}
+
+func describeParking(j runner.Journal) advice.Text {
+	var p Plan
+	if json.Unmarshal(j.Data, &p) != nil || p.describeRollbackReplica().String() != j.What {
+		return advice.Say(j.What)
+	}
+	return p.describeRollbackReplica()
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/collation"
 	"github.com/pgrun/pgrun/runner"
@@ -17,9 +18,9 @@ func (p Pending) refuseNewCollations(v *runner.View, isNew func(Package) bool) e
 	if len(changes) == 0 || !v.Host.In("postgres") {
 		return nil
 	}
-	hold := ""
+	var hold advice.Text
 	if changes[0].From != "" {
-		hold = ", or run `sudo apt-mark hold " + changes[0].Name + "`"
+		hold = advice.Format(", or run `sudo apt-mark hold %s`", changes[0].Name)
 	}
 	return runner.Refusing("updates on %s can change how text sorts: %s", v.Host.Name, joinPackages(changes)).
 		Because(collation.Harm).

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/runner"
@@ -48,12 +49,12 @@ func Procedure() runner.Procedure {
 }
 
 // Command returns the command that runs the procedure without the given hosts, quoted for a message.
-func Command(without ...string) string {
+func Command(without ...string) advice.Text {
 	if len(without) == 0 {
-		return "`pgrun " + Playbook + "`"
+		return advice.Command(Playbook)
 	}
-	return "`pgrun " + Playbook + " -e without=" + strings.Join(slices.Compact(slices.Sorted(slices.Values(without))),
-		",") + "`"
+	hosts := slices.Compact(slices.Sorted(slices.Values(without)))
+	return advice.Command(Playbook, "-e", "without="+strings.Join(hosts, ","))
 }
 
 // WithoutVariable returns the variable that names the hosts whose data the operator gives up.
@@ -148,7 +149,7 @@ func IsBlocked(ctx context.Context, r modules.Reader) (bool, error) {
 }
 
 // RefuseUnfinished returns the refusal for a host whose Patroni is blocked.
-func RefuseUnfinished() *runner.Refusal {
+func RefuseUnfinished() *advice.Problem {
 	return runner.Refusing("the rebuild of etcd has not finished").
 		Because("Patroni stays stopped until the member with the newest WAL is the leader").
 		Next("to resume it, run %s", Command())

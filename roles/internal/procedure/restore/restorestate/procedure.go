@@ -3,6 +3,7 @@ package restorestate
 import (
 	"context"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/journal"
 	"github.com/pgrun/pgrun/runner"
@@ -49,7 +50,7 @@ func Procedure() runner.Procedure {
 
 // adviseOrphaned returns advice for a restore whose host is gone. In that case a rollback is allowed even after the
 // data was replaced.
-func adviseOrphaned(v *runner.View, j runner.Journal) *runner.Refusal {
+func adviseOrphaned(v *runner.View, j runner.Journal) *advice.Problem {
 	p, _ := planOf(&j, nil) // the steps report unreadable state
 	if p == nil || !p.Orphaned(v) {
 		return nil

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/internal/host/controldata"
@@ -33,7 +34,7 @@ func listUnarchived(ctx context.Context, h modules.Host, data string) ([]string,
 // returns the risk if that fails.
 //
 // Gauge: the checkpoint, and then the files that are archived.
-func testArchive(ctx context.Context, t *runner.Target, i postgres.Installation) (*runner.Refusal, error) {
+func testArchive(ctx context.Context, t *runner.Target, i postgres.Installation) (*advice.Problem, error) {
 	apply := func(ctx context.Context, h modules.Host) error {
 		// The checkpoint gives an idle server something to archive, and shortens the shutdown.
 		checkpoint, err := procedure.Checkpoint(i.Server()).Check(ctx, h)

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/internal/host/controldata"
@@ -134,7 +135,7 @@ func announceLoss(ctx context.Context, t *runner.Target, loss string) error {
 }
 
 // findUnarchivedWAL returns a risk if this member has the only copy of the last commits.
-func findUnarchivedWAL(ctx context.Context, t *runner.Target) (*runner.Refusal, error) {
+func findUnarchivedWAL(ctx context.Context, t *runner.Target) (*advice.Problem, error) {
 	i, err := patronikit.FindInstallation(ctx, t.Observer)
 	if err != nil {
 		return nil, err

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart/shutdown"
 	"github.com/pgrun/pgrun/runner"
@@ -257,7 +258,9 @@ type outageRecorder struct {
 	longest time.Duration
 }
 
-func (r *outageRecorder) Plan(_ string, outage time.Duration) { r.longest = max(r.longest, outage) }
+func (r *outageRecorder) Plan(_ advice.Text, outage time.Duration) {
+	r.longest = max(r.longest, outage)
+}
 
 func (w *world) wantOutage(action string, want time.Duration) {
 	w.t.Helper()

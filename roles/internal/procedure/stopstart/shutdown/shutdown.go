@@ -68,7 +68,7 @@ func (s steps) readPause(ctx context.Context, r modules.Reader, v *runner.View) 
 // announceImport says what becomes of the source of an import: in the plan, or else as a warning.
 func announceImport(ctx context.Context, t *runner.Target) {
 	switch plan, _ := importstate.TryRead(ctx, t.Observer); {
-	case plan == nil || plan.DescribeAbsence() == "":
+	case plan == nil || len(plan.DescribeAbsence()) == 0:
 	case t.Check:
 		t.Plan(0, "%s", plan.DescribeAbsence())
 	default:

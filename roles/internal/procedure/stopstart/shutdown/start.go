@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
@@ -27,7 +28,7 @@ func (s steps) awaitEtcd(ctx context.Context, t *runner.Target) (state pauseStat
 		if state, err = s.readPause(ctx, r, t.View); err == nil || runner.IsRefused(err) {
 			return "", err
 		}
-		return "", fmt.Errorf("%w; if etcd's data is lost or damaged, run %s", err, rebuildstate.Command())
+		return "", advice.Errorf("%w; if etcd's data is lost or damaged, run %s", err, rebuildstate.Command())
 	}
 	err := t.Ensure(ctx, modules.Until{Name: "etcd has a quorum", Met: met})
 	return state, err

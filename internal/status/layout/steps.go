@@ -1,17 +1,32 @@
-package advice
+// Package layout sets advice out for a terminal. It breaks lines at punctuation and around commands, and never decides
+// what is a command.
+package layout
 
 import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/pgrun/pgrun/advice"
 )
 
 // Step is one thing to do: a sentence, and the command that it leads up to, if any.
 type Step struct{ Sentence, Command string }
 
 // ListSteps lays advice out so that each command can stand alone on a line. A semicolon or a period ends a step.
-func (a Advice) ListSteps() (steps []Step) {
-	for _, clause := range a.splitClauses() {
+func ListSteps(texts ...advice.Text) (steps []Step) {
+	var s clauseScanner
+	for _, text := range texts {
+		for _, p := range text {
+			if p.CommandLine() == "" {
+				s.scanWords(p.String())
+			} else {
+				s.addCommand(p)
+			}
+		}
+		s.endClause()
+	}
+	for _, clause := range s.clauses {
 		steps = append(steps, clause.listSteps()...)
 	}
 	return steps
@@ -20,10 +35,10 @@ func (a Advice) ListSteps() (steps []Step) {
 // clause has one more string of words than commands: before, between and after them.
 type clause struct {
 	words    []string
-	commands []Part
+	commands []advice.Part
 }
 
-// clauseScanner is the state of splitClauses.
+// clauseScanner is the state of ListSteps.
 type clauseScanner struct {
 	clauses []clause
 	open    clause
@@ -31,21 +46,8 @@ type clauseScanner struct {
 	depth   int // of parentheses
 }
 
-func (a Advice) splitClauses() []clause {
-	var s clauseScanner
-	for _, p := range a {
-		if p.CommandLine() == "" {
-			s.scanWords(p.String())
-		} else {
-			s.addCommand(p, p.String())
-		}
-	}
-	s.endClause()
-	return s.clauses
-}
-
 // token matches a quotation, which is never split, a separator, or else one character.
-var token = regexp.MustCompile("(?s)`[^`]+`|\"[^\"`]*\"|; |\\.{2,}|e\\.g\\.|\\. |.")
+var token = regexp.MustCompile("(?s)`[^`]+`|\"[^\"]*\"|; |\\.{2,}|e\\.g\\.|\\. |.")
 
 // verbatim matches the start of SQL or of lines to copy, in which a semicolon separates nothing.
 var verbatim = regexp.MustCompile(`\n|: [A-Z]{3,} `)
@@ -56,9 +58,6 @@ func (s *clauseScanner) scanWords(text string) {
 		case (t == "; " || t == ". ") && s.depth == 0 && !verbatim.MatchString(s.words.String()):
 			s.endClause()
 			continue
-		case len(t) > 1 && t[0] == '`' && isCommand(s.words.String(), t[1:]):
-			s.addCommand(Part{Shell: strings.Trim(t, "`")}, t)
-			continue
 		case t == "(":
 			s.depth++
 		case t == ")":
@@ -68,17 +67,10 @@ func (s *clauseScanner) scanWords(text string) {
 	}
 }
 
-// isCommand tells a command without a host from a key or a value, which also stand in backticks.
-func isCommand(before, quoted string) bool {
-	program, _, _ := strings.Cut(quoted, " ")
-	return strings.HasSuffix(before, run) || strings.HasSuffix(before, "Run ") || strings.HasSuffix(before, ": ") ||
-		slices.Contains([]string{"sudo", "pgrun", "journalctl", "systemctl"}, program)
-}
-
 // addCommand leaves a command in its sentence if it is only an aside, in parentheses.
-func (s *clauseScanner) addCommand(p Part, inline string) {
+func (s *clauseScanner) addCommand(p advice.Part) {
 	if s.depth > 0 {
-		s.words.WriteString(inline)
+		s.words.WriteString(p.String())
 		return
 	}
 	s.open.words, s.open.commands = append(s.open.words, s.words.String()), append(s.open.commands, p)
@@ -159,16 +151,11 @@ var transitiveEnd = regexp.MustCompile(`\b(with|use|see)$`)
 
 // lacksObject reports whether the sentence is incomplete once its command has moved to the next line.
 func lacksObject(lead, host, remark string) bool {
-	return !isPlace(host, remark) || host+remark != "" && transitiveEnd.MatchString(lead)
+	return !place.MatchString(remark) || host+remark != "" && transitiveEnd.MatchString(lead)
 }
 
-var place = regexp.MustCompile(`^( on( [^ ,]+){1,3}| t?here)?( \(.*\))?$`)
-
-// isPlace reports whether the words after a command say only where to run it. Parse takes "each" in "on each member"
-// for the host.
-func isPlace(host, remark string) bool {
-	return place.MatchString(remark) || slices.Contains([]string{"each", "every", "all", "the", "that"}, host)
-}
+// place matches the words after a command if they say only where to run it.
+var place = regexp.MustCompile(`^( on( [^ ,]+){1,3}| t?here)?( \(.*\))?$|^ on (each|every|all|the|that) `)
 
 var (
 	// firstWord does not match a name such as db1 or work_mem, nor a program before its flag.
@@ -196,18 +183,4 @@ func FormatSentence(text string) string {
 		return text
 	}
 	return text + "."
-}
-
-// Cut splits a message of the form "what is wrong: run `COMMAND`". A message of another form has no advice.
-func Cut(message string) (what string, cure Advice) {
-	before, _, hasCommand := strings.Cut(message, run+"`")
-	end := strings.LastIndex(before, ": ")
-	if end < 0 {
-		end = strings.Index(before, "; ")
-	}
-	if !hasCommand || end <= 0 || strings.Count(before[:end], "(") != strings.Count(before[:end], ")") ||
-		strings.Count(before[:end], "`")%2+strings.Count(before[:end], `"`)%2 > 0 {
-		return message, nil
-	}
-	return message[:end], Parse(message[end+len(": "):])
 }

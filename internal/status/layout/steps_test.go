@@ -1,8 +1,10 @@
-package advice
+package layout
 
 import (
 	"strings"
 	"testing"
+
+	"github.com/pgrun/pgrun/advice"
 )
 
 func TestListSteps(t *testing.T) {
@@ -32,7 +34,7 @@ func TestListSteps(t *testing.T) {
 		"run `half":                                  "Run `half.",
 	} {
 		var lines []string
-		for _, step := range Parse(text).ListSteps() {
+		for _, step := range ListSteps(advice.Format(text+"%s", "")) {
 			lines = append(lines, strings.TrimSuffix(step.Sentence+"|"+step.Command, "|"))
 		}
 		if got := strings.Join(lines, "|"); got != want {
@@ -43,17 +45,7 @@ func TestListSteps(t *testing.T) {
 
 func TestStepKeepsBackticksInCommand(t *testing.T) {
 	const command = "psql -c 'DROP ROLE \"a`; run `b\"'"
-	if steps := RunOn("db1", command).ListSteps(); len(steps) != 1 || steps[0].Command != command {
+	if steps := ListSteps(advice.RunOn("db1", command)); len(steps) != 1 || steps[0].Command != command {
 		t.Errorf("got %q", steps)
-	}
-}
-
-func TestCut(t *testing.T) {
-	for message, want := range map[string]string{
-		"a: b: if so, run `c`": "a: b", "a: b": "a: b", "run `c`": "run `c`", "a (b: run `c`)": "a (b: run `c`)",
-	} {
-		if what, _ := Cut(message); what != want {
-			t.Errorf("%s: got %q, want %q", message, what, want)
-		}
 	}
 }
