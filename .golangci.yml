@@ -283,6 +283,16 @@ linters:
             - github.com/pgrun/pgrun/roles
             - github.com/pgrun/pgrun/runner$
           deny: *ours
+        # Procedures stand above the roles. Only the registry attaches them.
+        below-procedures:
+          list-mode: lax
+          files:
+            - "${base-path}/roles/*/**"
+            - "!${base-path}/roles/internal/procedure/**"
+            - "!$test"
+          deny:
+            - pkg: github.com/pgrun/pgrun/roles/internal/procedure
+              desc: no role imports a procedure
         roles-tests:
           list-mode: lax
           files: ["${base-path}/roles/**/*_test.go", "${base-path}/internal/service/**/*_test.go"]

@@ -82,7 +82,7 @@ func (p *program) runStatus(c *cli.Context) error {
 
 // canShowStatements is false for all roles of a program that does without patroni.
 func canShowStatements(role runner.Entry) bool {
-	_, can := runner.ActionOf(role.New(), observed.StatementsAction)
+	_, can := runner.ActionOf(role.Extended(role.New()), observed.StatementsAction)
 	return can
 }
 

@@ -118,7 +118,7 @@ func listUpgraded(t *testing.T, c roletest.Cluster, host string, installed []str
 		}
 	}
 	for _, entry := range c.Registry {
-		role := c.Role(t, host, entry.Name)
+		role := entry.Extended(c.Role(t, host, entry.Name))
 		upgrade, has := runner.ActionOf(role, "upgrade")
 		if !has {
 			continue

@@ -13,10 +13,10 @@ import (
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/api/etcdtest"
 	"github.com/pgrun/pgrun/roles/internal/endpoints"
-	"github.com/pgrun/pgrun/roles/internal/procedure/clone"
-	"github.com/pgrun/pgrun/roles/internal/procedure/imports/importstate"
-	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/upgradestate"
 	"github.com/pgrun/pgrun/roles/internal/program"
+	"github.com/pgrun/pgrun/roles/internal/state/clonestate"
+	"github.com/pgrun/pgrun/roles/internal/state/importstate"
+	"github.com/pgrun/pgrun/roles/internal/state/upgradestate"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
@@ -119,7 +119,7 @@ func TestSiteKeepsThePortsTimerAsLongAsTheImport(t *testing.T) {
 func TestOtherProceduresRefuseWithTheAdviceOfAnImport(t *testing.T) {
 	c, h := newImportCluster("postgres", "postgres")
 	c.Given = map[string]string{"latest": "true"}
-	_, err := clone.Read(t.Context(), c.Observer(t, "a", "patroni", h))
+	_, err := clonestate.Read(t.Context(), c.Observer(t, "a", "patroni", h))
 	results := map[string]error{"clone": err}
 	for action, role := range map[string]string{
 		"archive-stopped": "pgbackrest", "restorable": "pgbackrest", upgradestate.Return: "patroni",

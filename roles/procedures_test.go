@@ -7,7 +7,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/roles"
-	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
+	"github.com/pgrun/pgrun/roles/internal/state/restorestate"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/control"
 )
@@ -77,7 +77,7 @@ func TestScopesOfActions(t *testing.T) {
 		{Role: "patroni", Action: "switchover"}:    runner.OneCluster,
 	} {
 		entry, _ := roles.Registry().Find(step.Role)
-		action, _ := runner.ActionOf(entry.New(), step.Action)
+		action, _ := runner.ActionOf(entry.Extended(entry.New()), step.Action)
 		if got := roles.Registry().Scope(step.Role, action); got != want {
 			t.Errorf("%s %s: %b, want %b", step.Role, step.Action, got, want)
 		}

@@ -40,7 +40,7 @@ func TestRegistry(t *testing.T) {
 // Playbooks refer to actions by name.
 func TestActionsHaveNamesOfTheirOwn(t *testing.T) {
 	for _, entry := range roles.Registry() {
-		actor, ok := entry.New().(runner.Actor)
+		actor, ok := entry.Extended(entry.New()).(runner.Actor)
 		if !ok {
 			continue
 		}

@@ -123,7 +123,7 @@ type JournalKeeper interface {
 func (r Registry) Procedures() []Procedure {
 	var all []Procedure
 	for _, entry := range r {
-		if conductor, ok := entry.New().(Conductor); ok {
+		if conductor, ok := entry.Extended(entry.New()).(Conductor); ok {
 			all = append(all, conductor.Procedures()...)
 		}
 	}

@@ -18,6 +18,17 @@ type Entry struct {
 	// Guests is set for a role that also runs on guests (see Peer.Guest). On a guest, the role names its resources with
 	// View.Suffix and installs no packages.
 	Guests bool
+	// Extend, if set, returns what acts for a host's section: a Role that embeds the section, and adds the actions of
+	// procedures and the state of a run. A worker calls it once for a run. Other roles see only the section.
+	Extend func(section Role) Role
+}
+
+// Extended returns what acts for a section: the result of Extend, or else the section itself.
+func (e Entry) Extended(section Role) Role {
+	if e.Extend == nil || section == nil {
+		return section
+	}
+	return e.Extend(section)
 }
 
 // On reports whether the role may run on a host.

@@ -97,7 +97,7 @@ func (p *page) writeRole(entry runner.Entry) error {
 	if entry.Group != "" {
 		fmt.Fprintf(p, "\nIt runs on the hosts in the group `%s`.\n", entry.Group)
 	}
-	if actor, ok := role.(runner.Actor); ok {
+	if actor, ok := entry.Extended(role).(runner.Actor); ok {
 		p.writeActions(actor.Actions())
 	}
 	if len(entry.Reads) > 0 {

@@ -54,6 +54,6 @@ func findAction(registry runner.Registry, entry playbooks.RoleEntry) runner.Acti
 	if !ok || entry.Action == "" {
 		return runner.Action{}
 	}
-	action, _ := runner.ActionOf(role.New(), entry.Action)
+	action, _ := runner.ActionOf(role.Extended(role.New()), entry.Action)
 	return action
 }

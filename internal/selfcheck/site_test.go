@@ -65,7 +65,7 @@ func TestPoolersReconnectAfterSettingsChange(t *testing.T) {
 func actionOf(t *testing.T, entry playbooks.RoleEntry) runner.Action {
 	t.Helper()
 	found, _ := roles.Registry().Find(entry.Role)
-	for _, action := range found.New().(runner.Actor).Actions() {
+	for _, action := range found.Extended(found.New()).(runner.Actor).Actions() {
 		if action.Name == entry.Action {
 			return action
 		}

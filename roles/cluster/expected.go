@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -68,7 +67,7 @@ func (r *Role) checkAction() runner.Action {
 	}
 }
 
-// Actions returns the check of cluster.expected, and the steps that stop, start and destroy all roles of a host.
+// Actions returns the check of cluster.expected.
 func (r *Role) Actions() []runner.Action {
-	return append([]runner.Action{r.checkAction()}, stopstart.Actions()...)
+	return []runner.Action{r.checkAction()}
 }

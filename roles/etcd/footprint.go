@@ -6,7 +6,8 @@ import (
 	"path"
 
 	"github.com/pgrun/pgrun/roles/internal/etcd/founding"
-	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart"
+	"github.com/pgrun/pgrun/roles/internal/footprint"
+	"github.com/pgrun/pgrun/roles/internal/state/downtime"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -14,13 +15,13 @@ import (
 func (r *Role) Footprints(ctx context.Context, o *runner.Observer, c runner.Claims) ([]runner.Footprint, error) {
 	own, _ := readHostConfig(ctx, o) // a damaged file must not keep a cluster from being destroyed
 	if own.Token != "" && own.Token != o.Cluster {
-		return nil, stopstart.RefuseOtherCluster(o.View, configPath, own.Token)
+		return nil, footprint.RefuseOtherCluster(o.View, configPath, own.Token)
 	}
-	f := stopstart.Service(runner.StageStore, c.Units, configPath, stopDropIn, moveDropIn, founding.RecordPath(o.Cluster),
+	f := footprint.Service(runner.StageStore, c.Units, configPath, stopDropIn, moveDropIn, founding.RecordPath(o.Cluster),
 		(&member{view: o.View}).startPermitPath())
 	// The directory may be a disk with other things on it.
 	data := path.Join(cmp.Or(own.DataDir, r.dataDir(o.View)), "member")
-	removed, err := stopstart.ListPrefixed(ctx, o, path.Dir(data), "member.removed-")
+	removed, err := footprint.ListPrefixed(ctx, o, path.Dir(data), "member.removed-")
 	f.Data, f.Jobs = append(removed, data), []string{forceNewUnit}
 	return []runner.Footprint{f}, err
 }
@@ -35,5 +36,5 @@ func (r *Role) stopFollower(ctx context.Context, t *runner.Target) error {
 	if status.Leads() {
 		return nil
 	}
-	return stopstart.StopAhead(ctx, t, unit)
+	return downtime.StopAhead(ctx, t, unit)
 }

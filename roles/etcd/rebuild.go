@@ -11,8 +11,8 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/etcd/founding"
-	"github.com/pgrun/pgrun/roles/internal/procedure/rebuildetcd/rebuildstate"
-	"github.com/pgrun/pgrun/roles/internal/procedure/recoverquorum"
+	"github.com/pgrun/pgrun/roles/internal/etcd/lostquorum"
+	"github.com/pgrun/pgrun/roles/internal/state/rebuildstate"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -152,7 +152,7 @@ func (m *member) findDatabases(ctx context.Context, t *runner.Target) (names []s
 	if hasData {
 		return []string{m.me.Name}, nil
 	}
-	others := slices.DeleteFunc(recoverquorum.Reached(t.Observer, "postgres"), func(p runner.Peer) bool {
+	others := slices.DeleteFunc(lostquorum.Reached(t.Observer, "postgres"), func(p runner.Peer) bool {
 		return p.In(Name) && !slices.Contains(m.BootstrapWithout, p.Name)
 	})
 	if len(others) == 0 {

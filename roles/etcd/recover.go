@@ -9,8 +9,8 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/etcd/founding"
-	"github.com/pgrun/pgrun/roles/internal/procedure/rebuildetcd/rebuildstate"
-	"github.com/pgrun/pgrun/roles/internal/procedure/recoverquorum"
+	"github.com/pgrun/pgrun/roles/internal/etcd/lostquorum"
+	"github.com/pgrun/pgrun/roles/internal/state/rebuildstate"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -18,20 +18,20 @@ import (
 // step that acts on it: once the source stops its etcd, the next member would take itself for the most current one.
 type recovery struct {
 	source   string // the member for force-new-cluster; "" if etcd has a quorum
-	unlisted []recoverquorum.Member
+	unlisted []lostquorum.Member
 }
 
 // recoveryActions returns etcd's actions of recover-quorum.yml.
 func (r *Role) recoveryActions() []runner.Action {
 	return []runner.Action{
-		{Name: recoverquorum.Check, Unanimous: true, Do: r.checkRecovery},
-		{Name: recoverquorum.Force, Unanimous: true, Takes: []runner.Variable{runner.Consent()}, Alike: r.reportSource,
+		{Name: lostquorum.Check, Unanimous: true, Do: r.checkRecovery},
+		{Name: lostquorum.Force, Unanimous: true, Takes: []runner.Variable{runner.Consent()}, Alike: r.reportSource,
 			Do: r.forceSource},
-		{Name: recoverquorum.SetAside, Do: r.setAsideRemoved},
-		{Name: recoverquorum.Rejoin, OneByOne: true, Due: r.rejoinDue, Do: func(ctx context.Context, t *runner.Target) error {
+		{Name: lostquorum.SetAside, Do: r.setAsideRemoved},
+		{Name: lostquorum.Rejoin, OneByOne: true, Due: r.rejoinDue, Do: func(ctx context.Context, t *runner.Target) error {
 			return newSurvivor(r, t.Observer).becomeVoter(ctx, t)
 		}},
-		{Name: recoverquorum.Close, Do: r.closeRecovery},
+		{Name: lostquorum.Close, Do: r.closeRecovery},
 	}
 }
 
@@ -63,24 +63,24 @@ func (r *Role) checkRecovery(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if !hasData { // site.yml adds an empty host
-		return recoverquorum.RefuseVisible(ctx, t.Observer)
+		return lostquorum.RefuseVisible(ctx, t.Observer)
 	}
 	now, _ := modules.Now(t.Reader) // check mode's reader does not retry a slow service
 	if m.hasQuorum(ctx, now, 0) {
 		r.recovery = &recovery{}
-		return recoverquorum.RefuseVisible(ctx, t.Observer)
+		return lostquorum.RefuseVisible(ctx, t.Observer)
 	}
 	id, listed, err := api.PeerMembers(ctx, now.Get, m.me.Peer)
 	if err != nil {
 		return runner.Refusing("etcd on %s has data, but does not respond", m.me.Name).
 			Because("%v. This member may restore the quorum, or have the most current data", err).
 			Next("run `sudo systemctl restart --no-block etcd` on %s", m.me.Name).
-			Next("run %s", recoverquorum.Command(t.View)).
+			Next("run %s", lostquorum.Command(t.View)).
 			Next("or, if it cannot start, stop it and move %s away first", m.data).
 			Next("or, if no member of etcd can start, run %s", rebuildstate.Command())
 	}
 	r.recovery = &recovery{unlisted: m.findUnlisted(listed)}
-	if err := recoverquorum.RefuseVisible(ctx, t.Observer, r.recovery.unlisted...); err != nil {
+	if err := lostquorum.RefuseVisible(ctx, t.Observer, r.recovery.unlisted...); err != nil {
 		return err
 	}
 	voters := (&cluster{listed: listed}).voters()
@@ -96,11 +96,11 @@ func (r *Role) checkRecovery(ctx context.Context, t *runner.Target) error {
 }
 
 // findUnlisted returns the members that are not among m.members.
-func (m *member) findUnlisted(listed []api.Member) (unlisted []recoverquorum.Member) {
+func (m *member) findUnlisted(listed []api.Member) (unlisted []lostquorum.Member) {
 	for _, l := range slices.DeleteFunc(slices.Clone(listed), m.inventoryHas) {
 		for _, a := range m.peerAddresses(l) {
 			unlisted = append(unlisted,
-				recoverquorum.Member{Name: nameOf(l), Address: a.Host.Addr(), Ports: recoverquorum.Ports(m.view, Name)})
+				lostquorum.Member{Name: nameOf(l), Address: a.Host.Addr(), Ports: lostquorum.Ports(m.view, Name)})
 		}
 	}
 	return unlisted
@@ -169,11 +169,11 @@ func (r *Role) forceSource(ctx context.Context, t *runner.Target) error {
 	if r.recovery == nil || r.recovery.source != t.Host.Name {
 		return nil
 	}
-	if err := recoverquorum.RefuseVisible(ctx, t.Observer, r.recovery.unlisted...); err != nil {
+	if err := lostquorum.RefuseVisible(ctx, t.Observer, r.recovery.unlisted...); err != nil {
 		return err
 	}
 	t.Plan(0, "etcd is restarted with force-new-cluster, which removes all other members; those that survive rejoin")
-	if len(recoverquorum.Reached(t.Observer, "postgres")) == 0 {
+	if len(lostquorum.Reached(t.Observer, "postgres")) == 0 {
 		t.Warn("no database host has survived, so the data must come from a backup: see docs/disaster-recovery.md")
 	}
 	return newSurvivor(r, t.Observer).forceQuorum(ctx, t, 0)
@@ -284,11 +284,11 @@ func (a absentVoters) refuse(v *runner.View) error {
 		Because("of its %d members, these are missing: %s. Without a majority, no member can be added or removed, "+
 			"and no replica can take over", a.total, strings.Join(slices.Concat(a.lost, a.stopped), ", "))
 	if a.preventsQuorum(a.lost) {
-		return refusal.Next("if they are lost for good, run %s", recoverquorum.Command(v)).
+		return refusal.Next("if they are lost for good, run %s", lostquorum.Command(v)).
 			Next("or start them again, and have them in the inventory")
 	}
 	for _, name := range a.stopped {
 		refusal = refusal.Next("run `sudo systemctl start --no-block etcd` on %s", name)
 	}
-	return refusal.Next("or, if their data is lost for good, run %s", recoverquorum.Command(v))
+	return refusal.Next("or, if their data is lost for good, run %s", lostquorum.Command(v))
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/pgrun/pgrun/internal/service/naming"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/roles/internal/procedure/recoverquorum"
+	"github.com/pgrun/pgrun/roles/internal/etcd/lostquorum"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
@@ -121,7 +121,7 @@ func TestRecoverQuorum(t *testing.T) {
 		t.Run(name, inBubble(func(t *testing.T) {
 			o := newOutage()
 			c.arrange(o)
-			err := o.runActions(t, recoverquorum.Check, recoverquorum.Force, recoverquorum.SetAside)
+			err := o.runActions(t, lostquorum.Check, lostquorum.Force, lostquorum.SetAside)
 			if (err == nil) != (c.refusal == "") || !strings.Contains(fmt.Sprint(err), c.refusal) {
 				t.Errorf("%v, want %q", err, c.refusal)
 			}

@@ -11,7 +11,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/etcd/founding"
-	"github.com/pgrun/pgrun/roles/internal/procedure/removenode/removevars"
+	"github.com/pgrun/pgrun/roles/internal/removevars"
 	"github.com/pgrun/pgrun/runner"
 )
 

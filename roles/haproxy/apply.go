@@ -20,8 +20,8 @@ import (
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/endpoints"
+	"github.com/pgrun/pgrun/roles/internal/etcd/lostquorum"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
-	"github.com/pgrun/pgrun/roles/internal/procedure/recoverquorum"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/reload"
 	"github.com/pgrun/pgrun/roles/internal/status/observe"
@@ -201,7 +201,7 @@ func (r *Role) serviceSpec(v *runner.View) service.Service {
 func (r *Role) Actions() []runner.Action {
 	common := r.addStallCheck(observe.WithStatus(service.Actions(r.serviceSpec), r.observeRoutes))
 	return append(common, service.Reload(r.serviceSpec), r.strikeAction(), r.routeAction(),
-		recoverquorum.WitnessAction(), runner.Action{Name: consult.Routes, Show: r.showRoutes},
+		lostquorum.WitnessAction(), runner.Action{Name: consult.Routes, Show: r.showRoutes},
 		runner.Action{Name: consult.Limits, Show: r.showLimits}, r.startableAction(), r.finishTLSAction(),
 		endpoints.ImportAction("balancers", nil))
 }

@@ -3,7 +3,7 @@ package pacemaker
 import (
 	"context"
 
-	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart"
+	"github.com/pgrun/pgrun/roles/internal/footprint"
 	"github.com/pgrun/pgrun/roles/internal/virtual"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -11,7 +11,7 @@ import (
 // Footprints implements runner.Occupant.
 func (*Role) Footprints(ctx context.Context, o *runner.Observer, c runner.Claims) ([]runner.Footprint, error) {
 	mover := virtual.Pacemaker()
-	files, err := stopstart.ListPrefixed(ctx, o, "/var/lib/pacemaker/cib", "cib")
+	files, err := footprint.ListPrefixed(ctx, o, "/var/lib/pacemaker/cib", "cib")
 	files = append(files, configPath, keyPath, mover.Config, mover.Check)
-	return []runner.Footprint{stopstart.Service(runner.StageService, c.Units, files...)}, err
+	return []runner.Footprint{footprint.Service(runner.StageService, c.Units, files...)}, err
 }

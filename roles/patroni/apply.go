@@ -13,13 +13,15 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/endpoints"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/copyplan"
+	"github.com/pgrun/pgrun/roles/internal/member/fence"
 	"github.com/pgrun/pgrun/roles/internal/member/settings"
+	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/patroni/drift"
 	"github.com/pgrun/pgrun/roles/internal/patroni/health"
 	"github.com/pgrun/pgrun/roles/internal/patroni/probe"
-	"github.com/pgrun/pgrun/roles/internal/procedure/region"
 	"github.com/pgrun/pgrun/roles/internal/program"
+	"github.com/pgrun/pgrun/roles/internal/seam"
 	"github.com/pgrun/pgrun/roles/internal/status/memberlogin"
 	"github.com/pgrun/pgrun/roles/internal/status/startup"
 	"github.com/pgrun/pgrun/roles/patroni/internal/hardening"
@@ -32,9 +34,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Apply makes the host a running member. It never restarts Patroni or PostgreSQL.
-// Only the leader changes cluster-wide settings and objects.
-func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
+func (r *run) applyMember(ctx context.Context, t *runner.Target) error {
 	packages, err := r.Installation(ctx, t.Observer)
 	if err != nil {
 		return err
@@ -42,7 +42,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := t.Ensure(ctx, packages); err != nil {
 		return err
 	}
-	if err := inOrder(refuseSuspendedServer, r.checkBeforeApply, r.warnOfIgnoredPriority)(ctx, t); err != nil {
+	if err := seam.InOrder(refuseSuspendedServer, r.checkBeforeApply, r.warnOfIgnoredPriority)(ctx, t); err != nil {
 		return err
 	}
 	if err := pki.Ensure(ctx, t, Name); err != nil {
@@ -59,7 +59,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	if err := inOrder(r.applyIfLeader, memberslot.Renew)(ctx, t); err != nil {
+	if err := seam.InOrder(r.applyIfLeader, memberslot.Renew)(ctx, t); err != nil {
 		return cmp.Or(memberlogin.RefuseLockout(ctx, t.Observer, err), err)
 	}
 	if !copying {
@@ -67,35 +67,36 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 			return err
 		}
 	}
-	return inOrder(r.dropSlotCopies, upkeep.Ensure, r.ensureWatch, r.awaitSyncReplica)(ctx, t)
+	return seam.InOrder(r.dropSlotCopies, upkeep.Ensure, r.ensureWatch, r.awaitSyncReplica)(ctx, t)
 }
 
 // configurePatroni writes Patroni's files and starts Patroni. The loading result reports whether Patroni has a new
 // configuration to load.
-func (r *Role) configurePatroni(ctx context.Context, t *runner.Target) (loading bool, err error) {
-	if err := inOrder(r.ensureLocales, r.watchdogSpec().Ensure, r.ensureStorage, r.prepareStandby)(ctx, t); err != nil {
+func (r *run) configurePatroni(ctx context.Context, t *runner.Target) (loading bool, err error) {
+	prepare := seam.InOrder(r.ensureLocales, r.watchdogSpec().Ensure, r.ensureStorage, r.prepareStandby)
+	if err := prepare(ctx, t); err != nil {
 		return false, err
 	}
 	loading, err = r.writeFiles(ctx, t)
 	if err != nil {
 		return loading, err
 	}
-	if err := region.EnsureFencing(ctx, t); err != nil {
+	if err := fence.Ensure(ctx, t); err != nil {
 		return loading, err
 	}
 	if err := r.newGuard(t.View).Ensure(ctx, t); err != nil {
 		return loading, err
 	}
-	return loading, region.AwaitCopy(ctx, t)
+	return loading, standbykit.AwaitCopy(ctx, t)
 }
 
 // rewriteConfig writes Patroni's files for the wanted version of PostgreSQL, while Patroni is stopped.
-func (r *Role) rewriteConfig(ctx context.Context, t *runner.Target) error {
+func (r *run) rewriteConfig(ctx context.Context, t *runner.Target) error {
 	_, err := r.writeFiles(ctx, t)
 	return err
 }
 
-func (r *Role) writeFiles(ctx context.Context, t *runner.Target) (changed bool, err error) {
+func (r *run) writeFiles(ctx context.Context, t *runner.Target) (changed bool, err error) {
 	r.identity = r.watchdogSpec().Identity(ctx, t)
 	own, err := conf.Read(ctx, t)
 	if err == nil { // otherwise the file is missing, or Patroni cannot read it either
@@ -113,7 +114,7 @@ func (r *Role) writeFiles(ctx context.Context, t *runner.Target) (changed bool, 
 	if err != nil {
 		return false, err
 	}
-	if err := inOrder(ensureClientCA, hardening.Ensure)(ctx, t); err != nil {
+	if err := seam.InOrder(ensureClientCA, hardening.Ensure)(ctx, t); err != nil {
 		return false, err
 	}
 	wrappers := watch.EnsureWrappers(member.Paths(t.View).Bin, member.Major(t.View))
@@ -134,7 +135,7 @@ func (r *Role) writeFiles(ctx context.Context, t *runner.Target) (changed bool, 
 }
 
 // Bounded: see awaitSyncChoice.
-func (r *Role) awaitSyncReplica(ctx context.Context, t *runner.Target) error {
+func (r *run) awaitSyncReplica(ctx context.Context, t *runner.Target) error {
 	return r.awaitSyncChoice(ctx, t, modules.Until{Deadline: t.Patience, Failed: t.EndOnCause(r.collectCauses)})
 }
 
@@ -164,7 +165,7 @@ func (r *Role) awaitSyncChoice(ctx context.Context, t *runner.Target, wait modul
 	return t.Ensure(ctx, r.asMember().WakeWhileWaiting(t.View, func() string { return leader }, wait))
 }
 
-func (r *Role) buildConfig(ctx context.Context, t *runner.Target) ([]byte, error) {
+func (r *run) buildConfig(ctx context.Context, t *runner.Target) ([]byte, error) {
 	machine, err := postgresSection(t.View).Machine(ctx, t.Observer, member.Paths(t.View).Data)
 	if err != nil {
 		return nil, err
@@ -179,7 +180,7 @@ func (r *Role) buildConfig(ctx context.Context, t *runner.Target) ([]byte, error
 	}
 	var mark string
 	machine.Memory, mark = conf.ChooseMemory(ctx, t.Observer, machine.Memory)
-	text, err := decided.renderConfig(t.Observer, machine, limit)
+	text, err := r.withSection(decided).renderConfig(t.Observer, machine, limit)
 	return append(text, mark...), err
 }
 
@@ -189,7 +190,7 @@ func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Mo
 }
 
 // applyIfLeader applies the cluster-wide changes if this host is currently the leader.
-func (r *Role) applyIfLeader(ctx context.Context, t *runner.Target) error {
+func (r *run) applyIfLeader(ctx context.Context, t *runner.Target) error {
 	var c rest.Cluster
 	known, err := t.Known(ctx, "current leader", func(ctx context.Context) (err error) {
 		if c, err = rest.Of(t.Host).Cluster(ctx, t); err == nil && c.Leader() == "" {
@@ -225,7 +226,7 @@ func (r *Role) applyIfLeader(ctx context.Context, t *runner.Target) error {
 	return r.applyClusterWide(ctx, t, c)
 }
 
-func (r *Role) applyClusterWide(ctx context.Context, t *runner.Target, c rest.Cluster) error {
+func (r *run) applyClusterWide(ctx context.Context, t *runner.Target, c rest.Cluster) error {
 	r.appliedAsLeader = true
 	wanted, err := r.wantedSettings(ctx, t.Observer)
 	if err != nil {
@@ -261,7 +262,7 @@ func (r *Role) ownRoles(t *runner.Target) []postgres.DatabaseRole {
 }
 
 // createObjects creates roles, databases, extensions and slots, on the leader.
-func (r *Role) createObjects(ctx context.Context, t *runner.Target) error {
+func (r *run) createObjects(ctx context.Context, t *runner.Target) error {
 	pg, own := postgresSection(t.View), r.ownRoles(t)
 	if err := pg.Objects(ctx, t, member.Server(t.View), own, r.Unmanaged != "ignore", r.admission.isAdmitted); err != nil {
 		return err
@@ -300,7 +301,7 @@ func priorityIgnored(version, mode string) string {
 	return ""
 }
 
-func (r *Role) correctDrift(ctx context.Context, t *runner.Target, loading, again bool) error {
+func (r *run) correctDrift(ctx context.Context, t *runner.Target, loading, again bool) error {
 	asked := drift.Asked{
 		Server: member.Server(t.View), Rules: hbaLines(t.View),
 		Tags: r.allTags(t.View), Unmanaged: r.Unmanaged, Before: r.before,
@@ -311,7 +312,7 @@ func (r *Role) correctDrift(ctx context.Context, t *runner.Target, loading, agai
 }
 
 // verifyMember checks this member's running configuration again, after all members have been changed.
-func (r *Role) verifyMember(ctx context.Context, t *runner.Target) error {
+func (r *run) verifyMember(ctx context.Context, t *runner.Target) error {
 	if t.Check {
 		return nil // Apply already reported the differences
 	}
@@ -332,12 +333,12 @@ func (r *Role) verifyMember(ctx context.Context, t *runner.Target) error {
 	if err := r.correctDrift(ctx, t, false, true); err != nil {
 		return err
 	}
-	return r.asRegion().CheckAdoption(ctx, t)
+	return seam.InOrder(r.hooks.Verify)(ctx, t)
 }
 
 // reapplyIfLeader applies any outstanding cluster-wide changes if this host is the leader. clusterErr is the error from
 // fetching c.
-func (r *Role) reapplyIfLeader(ctx context.Context, t *runner.Target, c rest.Cluster, clusterErr error) error {
+func (r *run) reapplyIfLeader(ctx context.Context, t *runner.Target, c rest.Cluster, clusterErr error) error {
 	// Changes can be outstanding for two reasons. If the leader changed during the run, the old and the new leader may
 	// each have left them to the other. Or this host chose the synchronous mode before all members were running.
 	if r.appliedAsLeader && !r.undecided {
@@ -361,7 +362,7 @@ func (r *Role) verifyWatchdog(ctx context.Context, t *runner.Target) error {
 
 // runComplete implements the "complete" action, which creates the extensions and logical slots that had to wait for a
 // restart.
-func (r *Role) runComplete(ctx context.Context, t *runner.Target) error {
+func (r *run) runComplete(ctx context.Context, t *runner.Target) error {
 	// Restarts can change the leader, so this may not be the host that postponed those objects.
 	pg := postgresSection(t.View)
 	extended := func(db postgres.Database) bool { return len(db.Extensions) > 0 }

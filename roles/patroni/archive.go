@@ -42,7 +42,7 @@ func (a *admission) isAdmitted(ctx context.Context, t *runner.Target) bool {
 
 // runAdmit implements the "admit" action. It opens a new cluster to applications after checking that the backup archive
 // does not belong to an earlier cluster.
-func (r *Role) runAdmit(ctx context.Context, t *runner.Target) error {
+func (r *run) runAdmit(ctx context.Context, t *runner.Target) error {
 	if r.admission.withheld == nil {
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/procedure/attach"
 	"github.com/pgrun/pgrun/roles/patroni"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
@@ -60,12 +61,12 @@ func TestApplicationsWaitForTheArchive(t *testing.T) {
 				c.Failed = []string{"backup1"}
 			}
 			target, steps := c.Target(t, "db1", "patroni", m, false)
-			role := runner.Section[*patroni.Role](target.View)
+			role := attach.Patroni(runner.Section[*patroni.Role](target.View))
 			open := func() bool { return strings.Contains(steps.String(), "role app") }
 			if err := role.Apply(t.Context(), target); err != nil || open() != x.early || !strings.Contains(steps.String(), "role pgrun_probe") {
 				t.Fatalf("apply: %v\n%s", err, steps)
 			}
-			actions := role.Actions()
+			actions := role.(runner.Actor).Actions()
 			err := actions[slices.IndexFunc(actions, func(a runner.Action) bool { return a.Name == "admit" })].Do(t.Context(), target)
 			if open() != x.late || x.late && err != nil || !x.late && (!runner.IsRefused(err) || !strings.Contains(err.Error(), "what the archive says")) {
 				t.Errorf("admit: %v\n%s", err, steps)

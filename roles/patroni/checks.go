@@ -15,15 +15,15 @@ import (
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/haproxy"
 	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/member/fence"
+	"github.com/pgrun/pgrun/roles/internal/member/maintenance"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/patroni/founding"
 	"github.com/pgrun/pgrun/roles/internal/patroni/health"
 	"github.com/pgrun/pgrun/roles/internal/patroni/watchdog"
-	"github.com/pgrun/pgrun/roles/internal/procedure/maintenance"
-	"github.com/pgrun/pgrun/roles/internal/procedure/region"
-	"github.com/pgrun/pgrun/roles/internal/procedure/removenode/removevars"
-	"github.com/pgrun/pgrun/roles/internal/procedure/restore"
-	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
+	"github.com/pgrun/pgrun/roles/internal/removevars"
+	"github.com/pgrun/pgrun/roles/internal/seam"
+	"github.com/pgrun/pgrun/roles/internal/state/restorestate"
 	"github.com/pgrun/pgrun/roles/patroni/internal/hardening"
 	"github.com/pgrun/pgrun/roles/patroni/internal/sortorder"
 	"github.com/pgrun/pgrun/roles/pgbouncer"
@@ -31,24 +31,9 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// A check returns an error if the run must stop. The steps of Apply and of actions have the same signature.
-type check func(context.Context, *runner.Target) error
-
-// inOrder combines checks into one that runs them in order and stops at the first error.
-func inOrder(checks ...check) check {
-	return func(ctx context.Context, t *runner.Target) error {
-		for _, c := range checks {
-			if err := c(ctx, t); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
-}
-
-// inParallel gives the same result as inOrder, but runs the checks concurrently. The checks must be read-only and must
-// not report any step.
-func inParallel(checks ...check) check {
+// inParallel gives the same result as seam.InOrder, but runs the checks concurrently. The checks must be read-only and
+// must not report any step.
+func inParallel(checks ...seam.Do) seam.Do {
 	return func(ctx context.Context, t *runner.Target) error {
 		var calls []func() error
 		for _, c := range checks {
@@ -59,20 +44,20 @@ func inParallel(checks ...check) check {
 }
 
 // runChecks implements the "check" action, which refuses an unsafe run before anything is changed.
-func (r *Role) runChecks(ctx context.Context, t *runner.Target) error {
+func (r *run) runChecks(ctx context.Context, t *runner.Target) error {
 	r.reportSiteLosses(t)
 	if !t.Host.In("postgres") {
 		return nil
 	}
 	own := readInstalled(ctx, t)
-	return inOrder(refuseHungPrimary, inParallel(
-		r.asRegion().Refuse,
+	return seam.InOrder(refuseHungPrimary, inParallel(
+		r.asFollower().Refuse,
 		refuseOtherMajor,
 		refuseUnmetTLS,
 		func(ctx context.Context, t *runner.Target) error { return r.refuseOtherMember(ctx, t.Observer) },
 		refuseMovedPort,
 		r.refuseWithoutWatchdog,
-		inOrder( // these connect to PostgreSQL, which may have only one free connection
+		seam.InOrder( // these connect to PostgreSQL, which may have only one free connection
 			own.refuseLostTLS,
 			own.refuseLostArchive,
 			own.refuseUncertified,
@@ -80,19 +65,19 @@ func (r *Role) runChecks(ctx context.Context, t *runner.Target) error {
 			hardening.RefuseUnloading,
 			r.refuseImpossible,
 		),
-	), refusePoolerPassword, r.refuseOtherMembers, refuseUnmadeChoices)(ctx, t)
+	), refusePoolerPassword, r.refuseOtherMembers, r.refuseUnmadeChoices)(ctx, t)
 }
 
 // refuseUnmadeChoices lists all that the inventory has to decide, so that one edit is enough.
-func refuseUnmadeChoices(ctx context.Context, t *runner.Target) error {
-	return errors.Join(refuseWithoutBackups(ctx, t), restore.RefuseAttachedClone(ctx, t))
+func (r *run) refuseUnmadeChoices(ctx context.Context, t *runner.Target) error {
+	return errors.Join(refuseWithoutBackups(ctx, t), seam.InOrder(r.hooks.RefuseUndecided)(ctx, t))
 }
 
 // checkBeforeApply returns an error if Apply must not configure the host as a member.
 func (r *Role) checkBeforeApply(ctx context.Context, t *runner.Target) error {
-	return inOrder(
+	return seam.InOrder(
 		r.refuseOldPatroni,
-		region.RefuseFenced,
+		fence.Refuse,
 		r.refuseExtraMembersOnceKnown,
 		r.refuseForeignData,
 		r.yieldBootstrap, // must come after this host has announced that it holds no data

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"gopkg.in/yaml.v3"
+
 	"github.com/pgrun/pgrun/internal/hostcmd/archive"
 	"github.com/pgrun/pgrun/internal/hostcmd/replica"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
@@ -13,16 +15,15 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/logins"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/copyplan"
+	"github.com/pgrun/pgrun/roles/internal/member/fence"
 	"github.com/pgrun/pgrun/roles/internal/member/settings"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
-	"github.com/pgrun/pgrun/roles/internal/procedure/region"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/status/startup"
 	"github.com/pgrun/pgrun/roles/patroni/internal/hardening"
 	"github.com/pgrun/pgrun/roles/patroni/internal/watch"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
-	"gopkg.in/yaml.v3"
 )
 
 const pgpassPath = startup.Passfile
@@ -145,7 +146,7 @@ func buildLocalParameters(v *runner.View, machine postgres.Machine, socket strin
 	return local
 }
 
-func (r *Role) renderConfig(o *runner.Observer, machine postgres.Machine, limit settings.TempLimit) ([]byte, error) {
+func (r *run) renderConfig(o *runner.Observer, machine postgres.Machine, limit settings.TempLimit) ([]byte, error) {
 	pg, c := postgresSection(o.View), clusterSection(o.View)
 	paths := pg.Paths(c.PostgresVersion, o.Cluster)
 	api := runner.HTTP(o.Host.Address, r.RestPort).Host.String()
@@ -190,7 +191,7 @@ func (r *Role) renderConfig(o *runner.Observer, machine postgres.Machine, limit 
 			// These are set locally so that nobody can make Patroni run other programs by editing the configuration in etcd.
 			Callbacks:  roleChangeCallbacks(o.Host, roleChangeCommand(paths, pg.Port, o.Host.Archive())),
 			BinName:    watch.ListWrappers(c.PostgresVersion),
-			PrePromote: watch.AddProof(region.MayLead(o.View, freeSpaceCommand(paths.Data))),
+			PrePromote: watch.AddProof(fence.MayLead(o.View, freeSpaceCommand(paths.Data))),
 			BeforeStop: beforeStop(paths),
 		},
 		Watchdog: watchdogConfig{Mode: r.Watchdog, Device: r.WatchdogDevice, SafetyMargin: r.effectiveMargin(),

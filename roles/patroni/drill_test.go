@@ -13,6 +13,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
+	"github.com/pgrun/pgrun/roles/internal/procedure/attach"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
@@ -69,7 +70,7 @@ func TestDrill(t *testing.T) {
 					return fmt.Sprintf("%08x-0000-4000-8000-000000000000|%d.5\n", rows, time.Now().Unix()), nil
 				}, "/usr/lib/postgresql/17/bin/psql")
 				target, steps := in.Target(t, "db2", "patroni", m, false)
-				role := in.Role(t, "db2", "patroni").(runner.Actor)
+				role := attach.Patroni(in.Role(t, "db2", "patroni")).(runner.Actor)
 				act := func(name string) error {
 					for _, action := range role.Actions() {
 						if action.Name == name {

@@ -8,7 +8,7 @@ import (
 
 // Render is for the golden files.
 func (r *Role) Render(o *runner.Observer, m postgres.Machine) ([]byte, error) {
-	return r.renderConfig(o, m, 48<<10)
+	return (&run{Role: r}).renderConfig(o, m, 48<<10)
 }
 
 // Server returns the handle for querying this host's PostgreSQL.

@@ -11,7 +11,7 @@ import (
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/roles/internal/procedure/census"
+	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -19,7 +19,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member/memberwatch"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/patroni/founding"
-	"github.com/pgrun/pgrun/roles/internal/procedure/reinit"
+	"github.com/pgrun/pgrun/roles/internal/seam"
 	"github.com/pgrun/pgrun/roles/internal/status/progress"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -28,7 +28,7 @@ import (
 // large database, which continues in the background.
 //
 // Gauge: every member's recovery and replay.
-func (r *Role) joinCluster(ctx context.Context, t *runner.Target) (copying bool, err error) {
+func (r *run) joinCluster(ctx context.Context, t *runner.Target) (copying bool, err error) {
 	watch := r.asMember().WatchStart(t.View)
 	watch.Grace, watch.EndOnCause = t.Patience/2, t.EndOnCause(r.collectCauses)
 	founder := founding.Watch{Guard: founding.Guard{Namespace: r.Namespace}, View: t.View,
@@ -141,178 +141,15 @@ func whyNotLeader(ctx context.Context, r modules.Reader, v *runner.View, name st
 	return "", nil
 }
 
-// reinitHost returns the replica that reinit.yml's -e host names.
-func reinitHost(o *runner.Observer) string { return o.Given["host"] }
-
-func reinitDue(_ context.Context, o *runner.Observer) (string, error) {
-	name := reinitHost(o)
-	switch {
-	case slices.Contains(o.Failed, name): // that is reported already, with its own exit code
-		return "", nil
-	case slices.Contains(o.LeftOut, name):
-		return "", runner.Refusing("%s cannot be reinitialized, because it is not in this run (%s)", name,
-			o.ExplainLeftOut(name))
-	case name != o.Host.Name:
-		return "", nil
-	}
-	return "requested", nil
-}
-
-// checkReinit refuses to reinitialize the leader. It also refuses to reinitialize a replica while there is no leader to
-// clone.
-func (r *Role) checkReinit(ctx context.Context, o *runner.Observer) error {
-	if err := r.asMember().RequireReconnection(ctx, o, o.Host.Name); err != nil {
-		return err
-	}
-	if reinit.IsNeeded(ctx, o, o.View) {
-		_, err := r.asReplica(o.View).Prepare(ctx, o)
-		return err
-	}
-	snapshot := rest.TakeSnapshot(ctx, o, o.Group("postgres"))
-	delete(snapshot.Nodes, o.Host.Name) // its state does not matter
-	name, refused := r.healthGate(o.View).Leader(snapshot)
-	c, err := rest.Of(o.Host).Cluster(ctx, o)
-	switch {
-	case err != nil:
-		return err
-	case c.Leader() == o.Host.Name:
-		return runner.Refusing("%s is the leader, so its data is not deleted", o.Host.Name).
-			Next("switch over first")
-	case refused != "":
-		return runner.Refusing("%s", refused)
-	case snapshot.Clusters[name].Pause:
-		return runner.Refusing("Patroni is paused").
-			Next("find out who paused it and why, then run `pgrun resume.yml`")
-	}
-	return nil
-}
-
-// runReinit implements the "reinit" action, in which Patroni replaces this replica's data with a new copy.
-// pgrun does not wait for the clone of a large database, which continues in the background.
-func (r *Role) runReinit(ctx context.Context, t *runner.Target) error {
-	if reinit.IsNeeded(ctx, t, t.View) {
-		return r.reinitWithoutPatroni(ctx, t)
-	}
-	if err := r.planReinit(ctx, t); err != nil {
-		return err
-	}
-	before, err := rest.Of(t.Host).Node(ctx, t)
-	if err != nil {
-		return err
-	}
-	// These steps must succeed before any data is deleted.
-	if err := r.ensureLocales(ctx, t); err != nil {
-		return err
-	}
-	if err := r.prepareCloneDirs(ctx, t, before); err != nil {
-		return err
-	}
-	if before.Copies() {
-		t.Skip(ctx, copyStep, "it is already being copied: another request would start over")
-	} else if err := reinit.RequireConsent(ctx, t); err != nil {
-		return err
-	} else if err := t.Ensure(ctx, r.requestCopy(t)); err != nil || t.Check {
-		return err
-	}
-	begun := func(ctx context.Context, reader modules.Reader) string {
-		if n, err := rest.Of(t.Host).Node(ctx, reader); err == nil && n.Started == before.Started && n.Started != "" {
-			return "the copy has not started"
-		}
-		return ""
-	}
-	return r.awaitReinit(ctx, t, begun)
-}
-
-// planReinit announces the reinitialization of a member whose Patroni responds.
-func (r *Role) planReinit(ctx context.Context, t *runner.Target) error {
-	const what = "its data is deleted and copied again; a copy from a backup keeps the files that match it"
-	if !t.Check {
-		return nil
-	}
-	c, err := rest.Of(t.Host).Cluster(ctx, t)
-	if err != nil {
-		return err
-	}
-	c.Members = slices.DeleteFunc(slices.Clone(c.Members), func(m rest.Member) bool {
-		return !m.Runs() && m.State != "streaming"
-	})
-	if own, _ := c.Member(t.Host.Name); own.Synchronous() && r.asMember().IsNeededForCommits(own.Name, c) {
-		t.Plan(runner.EndlessOutage, "%s; %s", what, member.CommitsWait)
-	} else {
-		t.Plan(0, what)
-	}
-	return nil
-}
-
-func (r *Role) asReplica(v *runner.View) reinit.Replica {
-	return reinit.Replica{Member: r.asMember(), View: v, Locations: postgresSection(v).Locations()}
-}
-
-// reinitWithoutPatroni deletes the data itself, and starts Patroni, which then makes a copy. Each step can be
-// repeated.
-func (r *Role) reinitWithoutPatroni(ctx context.Context, t *runner.Target) error {
-	locations, err := r.leaderLocations(ctx, t, 0)
-	if err != nil {
-		return err
-	}
-	replica := r.asReplica(t.View)
-	replica.Locations = slices.Concat(replica.Locations, locations)
-	plan, err := replica.Prepare(ctx, t)
-	if err != nil {
-		return err
-	}
-	if err := reinit.RequireConsent(ctx, t); err != nil {
-		return err
-	}
-	t.Plan(0, "%s", plan) // a member without Patroni and PostgreSQL confirms no commits
-	// These steps must succeed before any data is deleted.
-	if err := r.ensureLocales(ctx, t); err != nil {
-		return err
-	}
-	if plan.HasControl { // otherwise the directories may hold what is about to be deleted
-		if err := ensureLocations(ctx, t, locations); err != nil {
-			return err
-		}
-	}
-	if err := t.Ensure(ctx, replica.Step()); err != nil || t.Check {
-		return err
-	}
-	if err := ensureLocations(ctx, t, locations); err != nil {
-		return err
-	}
-	if err := t.Ensure(ctx, conf.Service()); err != nil {
-		return err
-	}
-	if plan.KeepsTables {
-		if err := r.requestDelta(ctx, t); err != nil {
-			return err
-		}
-	}
-	return r.awaitReinit(ctx, t, nil)
-}
-
-// requestDelta asks a Patroni that has just started for a copy. By itself it copies only into an empty directory.
-//
-// Bounded: Patroni starts without a server.
-func (r *Role) requestDelta(ctx context.Context, t *runner.Target) error {
-	met := func(ctx context.Context, reader modules.Reader) (string, error) {
-		_, err := rest.Of(t.Host).Cluster(ctx, reader)
-		return "", err
-	}
-	return t.Ensure(ctx, modules.Until{
-		Name: "Patroni responds", Met: met, Every: 250 * time.Millisecond, Failed: journald.CrashLoop(t.Host.Name, conf.Unit),
-	}, r.requestCopy(t))
-}
-
-// announceReinit lets the leader predict the copy.
+// announceReinit lets the leader predict the copy that reinit.yml makes.
 func (r *Role) announceReinit(ctx context.Context, t *runner.Target) error {
 	c, _ := rest.Of(t.Host).Cluster(ctx, t) // a member that does not respond predicts nothing
-	copyplan.Announce(ctx, t, c, reinitHost(t.Observer), r.CopyMaxRateMB)
+	copyplan.Announce(ctx, t, c, t.Given["host"], r.CopyMaxRateMB)
 	return nil
 }
 
 // awaitReinit waits for the reinitialized member. begun is as awaitMember's callback.
-func (r *Role) awaitReinit(
+func (r *run) awaitReinit(
 	ctx context.Context, t *runner.Target, begun func(context.Context, modules.Reader) string,
 ) error {
 	watch := r.asMember().WatchStart(t.View)
@@ -328,35 +165,8 @@ func (r *Role) awaitReinit(
 	case stillCatchingUp:
 		return r.ensureServerLocales(ctx, t)
 	default:
-		return inOrder(r.awaitOwnSlots, r.ensureServerLocales, r.hastenSyncReplica)(ctx, t)
+		return seam.InOrder(r.awaitOwnSlots, r.ensureServerLocales, r.hastenSyncReplica)(ctx, t)
 	}
-}
-
-// prepareCloneDirs creates the empty directories that the leader's tablespaces need on this host.
-func (r *Role) prepareCloneDirs(ctx context.Context, t *runner.Target, now rest.Node) error {
-	locations, err := r.leaderLocations(ctx, t, 0)
-	if err != nil {
-		return err
-	}
-	if !now.Copies() {
-		found, err := clearPartialClone(ctx, t, slices.Concat(locations, postgresSection(t.View).Locations()))
-		if err != nil {
-			return err
-		}
-		if found && t.Check { // a real run would have emptied the directories
-			return nil
-		}
-	}
-	return ensureLocations(ctx, t, locations)
-}
-
-const copyStep = "copy the data"
-
-func (r *Role) requestCopy(t *runner.Target) modules.Module {
-	return modules.Always(copyStep,
-		modules.Change{Summary: "requested", Apply: func(ctx context.Context, h modules.Host) error {
-			return r.asMember().API(t.Host).Reinitialize(ctx, h)
-		}, Deadline: rest.RestartDeadline, Label: modules.VerbStart.Of("the reinitialization of this replica")})
 }
 
 // replaceHalfRewound reinitializes a former leader if pg_rewind ran out of disk space while writing. Such data never
@@ -373,10 +183,13 @@ func (r *Role) replaceHalfRewound(t *runner.Target) modules.Module {
 			if half, err := isHalfRewound(ctx, reader, member.Server(t.View).Data); err != nil || !half {
 				return nil, err
 			}
-			if err := r.checkReinit(ctx, t.Observer); err != nil {
+			if err := r.asMember().RequireReconnection(ctx, t.Observer, t.Host.Name); err != nil {
 				return nil, err
 			}
-			change, err := r.requestCopy(t).Check(ctx, reader)
+			if err := r.asMember().RequireOtherLeader(ctx, t.Observer); err != nil {
+				return nil, err
+			}
+			change, err := r.asMember().RequestCopy(t).Check(ctx, reader)
 			if err == nil {
 				change.Summary = "it ran out of space, so the data is copied again"
 				change.Label.Reason = "pg_rewind ran out of space, and left the data half written"

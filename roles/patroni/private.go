@@ -30,7 +30,7 @@ func listPrivateSettings(pg *postgres.Role) map[string]string {
 
 // withdrawPrivateSettings removes them from etcd, where releases before 0.8.0 wrote them, once all members have their
 // own.
-func (r *Role) withdrawPrivateSettings(ctx context.Context, t *runner.Target) error {
+func (r *run) withdrawPrivateSettings(ctx context.Context, t *runner.Target) error {
 	if t.Check || len(listPrivateSettings(postgresSection(t.View))) == 0 {
 		return nil
 	}

@@ -14,7 +14,8 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/haproxy"
-	"github.com/pgrun/pgrun/roles/internal/procedure/maintenance"
+	"github.com/pgrun/pgrun/roles/internal/member/maintenance"
+	"github.com/pgrun/pgrun/roles/internal/procedure/attach"
 	"github.com/pgrun/pgrun/roles/keepalived"
 	"github.com/pgrun/pgrun/roles/patroni"
 	"github.com/pgrun/pgrun/runner"
@@ -176,7 +177,7 @@ func TestProveAtAConnectionLimit(t *testing.T) {
 			target.Controller = func(context.Context, consult.Request) ([]consult.Answer, error) {
 				return []consult.Answer{{Host: c.host, Facts: map[string]string{string(c.kind): "full"}}}, nil
 			}
-			role := runner.Section[*patroni.Role](target.View)
+			role := attach.Patroni(runner.Section[*patroni.Role](target.View))
 			if recovered, _ := runner.ActionOf(role, "recovered"); c.isGate {
 				_ = recovered.Do(t.Context(), target) // only the write is of interest
 			}

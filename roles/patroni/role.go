@@ -8,42 +8,15 @@ package patroni
 
 import (
 	"cmp"
-	"context"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/consult"
-	"github.com/pgrun/pgrun/internal/logs/history"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
-	"github.com/pgrun/pgrun/internal/status/audit"
-	"github.com/pgrun/pgrun/internal/status/details"
-	"github.com/pgrun/pgrun/internal/status/observed"
-	"github.com/pgrun/pgrun/roles/internal/endpoints"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/patroni/health"
-	"github.com/pgrun/pgrun/roles/internal/procedure/drill"
-	"github.com/pgrun/pgrun/roles/internal/procedure/failover"
-	"github.com/pgrun/pgrun/roles/internal/procedure/imports"
-	"github.com/pgrun/pgrun/roles/internal/procedure/imports/importstate"
-	"github.com/pgrun/pgrun/roles/internal/procedure/maintenance"
-	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade"
-	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/upgradestate"
-	"github.com/pgrun/pgrun/roles/internal/procedure/rebuildetcd"
-	"github.com/pgrun/pgrun/roles/internal/procedure/rebuildetcd/rebuildstate"
-	"github.com/pgrun/pgrun/roles/internal/procedure/recoverquorum"
-	"github.com/pgrun/pgrun/roles/internal/procedure/region"
-	"github.com/pgrun/pgrun/roles/internal/procedure/region/regionstate"
-	"github.com/pgrun/pgrun/roles/internal/procedure/removenode"
-	"github.com/pgrun/pgrun/roles/internal/procedure/restore"
-	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart/shutdown"
-	"github.com/pgrun/pgrun/roles/internal/status/memberlogin"
 	"github.com/pgrun/pgrun/roles/internal/status/sessions"
-	"github.com/pgrun/pgrun/roles/internal/status/startup"
-	"github.com/pgrun/pgrun/roles/patroni/internal/memberslot"
-	"github.com/pgrun/pgrun/roles/patroni/internal/sortorder"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -178,23 +151,6 @@ type Role struct {
 	// cluster is running.
 	BootstrapWithout []string `yaml:"bootstrap_without"`
 
-	identity        string       // identity of the watchdog that Patroni may use; "" for none
-	verifies        bool         // this member verifies its upstream server's certificate
-	staysPlain      bool         // a move to TLS has not come to this member yet
-	adopting        bool         // the cluster follows a server that pgrun does not manage
-	appliedAsLeader bool         // this host applied the cluster-wide changes in this run
-	restarted       bool         // this run has restarted PostgreSQL here
-	isRebooting     bool         // this run has rebooted a host, and may go on to the next
-	undecided       bool         // a member was unreachable when synchronous_mode: auto was resolved
-	before          []string     // lower-case names of this member's local settings at the start of the run
-	drilled         drill.Result // this host's measurements from a drill
-	beforeFailover  rest.Cluster
-	upgrade         majorupgrade.Run
-	change          region.Run
-	imported        imports.Run
-	rebuild         rebuildetcd.Run
-	admission       admission
-
 	// digests caches the result of sharedDigests for each postgres section. On the controller, hosts with identical
 	// sections share an entry.
 	digests map[*postgres.Role]rest.Shared
@@ -284,92 +240,6 @@ func (r *Role) resolveTiming() member.Timing {
 	t.AwaitsRestart = r.PrimaryStartTimeout > 0
 	t.IsEarly = r.EarlyFailover == earlyOn || r.EarlyFailover == earlyAuto && t.IsEarly
 	return t
-}
-
-// Procedures returns Patroni's multi-step operations: the region procedures, major upgrade, switchover and drill.
-// Switchover and drill do not record their progress, because each of their steps leaves the cluster healthy.
-func (*Role) Procedures() []runner.Procedure {
-	return append(regionstate.Procedures(), []runner.Procedure{upgradestate.Procedure(), recoverquorum.Procedure(),
-		failover.Procedure(),
-		rebuildstate.Procedure(), importstate.Procedure(), importstate.Switchover(), {
-			Name: "switchover", Playbook: "switchover.yml", Scope: runner.OneCluster,
-			Steps: []runner.Step{{Role: Name, Action: "switchover"}},
-		}, {
-			Name: "drill", Playbook: "drill.yml", Scope: runner.OneCluster | runner.AllHosts,
-			Steps: []runner.Step{{Role: Name, Action: "open-drill"}, {Role: Name, Action: "drill", Scope: runner.MayStrike}},
-		}}...)
-}
-
-// Actions returns the actions that playbooks can run on a member. "check", "status", "ready", "healthy" and "verify"
-// only inspect or prepare. "admit" opens a new cluster to applications, "complete" creates the objects that had to wait
-// for a restart, and "reload" loads new certificates.
-func (r *Role) Actions() []runner.Action {
-	work := r.maintenanceWork()
-	drills := drill.Drill{Member: work.Member, Watchdog: r.watchdogSpec(), Unused: work.Unused, Result: &r.drilled}
-	removals := removenode.Removal{Member: work.Member, Unused: work.Unused}
-	if r.SynchronousModeStrict {
-		removals.Strict = max(r.SynchronousNodeCount, 1)
-	}
-	upgrade := majorupgrade.Upgrade{
-		Member: work.Member, Strict: removals.Strict, LongestTransaction: r.LongestTransaction, Configure: r.rewriteConfig,
-		Slots: member.SortedNames(r.Slots), LoseSlots: work.LoseSlots, Run: &r.upgrade,
-	}
-	rebuild := rebuildetcd.Rebuild{Member: work.Member, Run: &r.rebuild}
-	return slices.Concat([]runner.Action{
-		{Name: "check", Unanimous: true, Do: r.runChecks},
-		{Name: "locales", Unanimous: true, Do: inOrder(r.ensureServerLocales, sortorder.Record)},
-		{Name: "status", Show: rebuild.WithStatus(r.collectStatus)},
-		startup.Action(),
-		{Name: details.Action, Show: collectDetails},
-		{Name: observed.StatementsAction, Show: sessions.ShowStatements},
-		history.NewAction(r.showHistory),
-		{Name: audit.Action, Show: r.auditMember},
-		{Name: "ready", Do: inOrder(refuseOtherMajor, work.Ready)},
-		{Name: "healthy", Do: work.AwaitHealthy},
-		{Name: "rotatable", Do: work.CheckRotatable},
-		{Name: consult.Fitness, Do: refuseUnfit},
-		{Name: consult.Limits, Show: showLimits},
-		{Name: consult.Holders, Show: sessions.ShowHolders},
-		{Name: consult.Lockouts, Show: memberlogin.ShowLockouts},
-		imports.SourceAction(work),
-		{Name: "recovered", Do: func(ctx context.Context, t *runner.Target) error {
-			r.isRebooting = true
-			return t.Ensure(ctx, work.WakeSelfWhileWaiting(t.View, work.Whole(t)))
-		}},
-		{Name: "verify", Do: inOrder(r.enableVerification, r.verifyMember, r.withdrawPrivateSettings,
-			sessions.ForgetPasswords, r.awaitOtherSite, region.WarnOfSilence)},
-		{Name: "admit", Wanted: hasArchive, Unanimous: true, Do: r.runAdmit},
-		{Name: runner.ActionComplete, Do: inOrder(r.runComplete, wakeArchiver, sortorder.Record, restore.MigrateClone)},
-		{Name: "slots", Do: inOrder(memberslot.Renew, r.announceReinit)},
-		r.enableTLSAction(work),
-		{Name: "reload", Do: r.runReload}, endpoints.ImportAction("postgres", nil),
-		// The actions of clone.yml are not pgbackrest's, since a clone may have no backups.
-	}, work.Actions(), restore.CloneActions(), shutdown.Actions(work.Member),
-		failover.Failover{Member: work.Member, Cluster: &r.beforeFailover, RefuseUnfit: refuseUnfit}.Actions(),
-		[]runner.Action{
-			{
-				Name: "reinit", OneByOne: true, Once: true, Due: reinitDue, Before: r.checkReinit, Do: r.runReinit,
-				Takes: []runner.Variable{{
-					Name: "host", Form: "HOST", What: "the replica whose data is replaced from a backup or the leader",
-					Required: true, Valid: maintenance.ValidMember,
-				}, runner.OptionalConsent()},
-			},
-		}, requirePrimary(drills.Actions()), removals.Actions(),
-		rebuild.Actions(), requirePrimary(upgrade.Actions()), r.asRegion().Actions(),
-		imports.Import{Work: work, OwnObjects: r.createOwnObjects, Run: &r.imported}.Actions())
-}
-
-func (r *Role) maintenanceWork() maintenance.Work {
-	lose := slices.Clone(r.LoseSlots)
-	for name, slot := range r.Slots {
-		if slot.State == slotAbsent {
-			lose = append(lose, name)
-		}
-	}
-	return maintenance.Work{
-		Member: r.asMember(), LongestTransaction: r.LongestTransaction, LoseSlots: lose, Delayed: r.isDelayed(),
-		Settings: r.wantedSettings, Restarted: &r.restarted, IsRebooting: &r.isRebooting,
-	}
 }
 
 func (r *Role) asMember() member.Member {

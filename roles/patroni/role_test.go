@@ -12,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/roles/etcd"
 	"github.com/pgrun/pgrun/roles/haproxy"
 	"github.com/pgrun/pgrun/roles/internal/patroni/probe"
+	"github.com/pgrun/pgrun/roles/internal/procedure/attach"
 	"github.com/pgrun/pgrun/roles/patroni"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -24,7 +25,8 @@ func registry() runner.Registry {
 		{Name: "cluster", New: withoutBackups},
 		{Name: "etcd", Group: "etcd", New: etcd.New, Reads: []string{"pki"}},
 		{Name: "postgres", Group: "postgres", New: postgres.New, Reads: []string{"cluster"}},
-		{Name: "patroni", Group: "postgres", New: withPasswords, Reads: []string{"cluster", "pki", "postgres"}},
+		{Name: "patroni", Group: "postgres", New: withPasswords, Extend: attach.Patroni,
+			Reads: []string{"cluster", "pki", "postgres"}},
 		{Name: "pki", New: pki.New},
 	}
 }

@@ -165,7 +165,7 @@ func refuseUnknownSettings(ctx context.Context, t *runner.Target, pg *postgres.R
 
 // predictSettings runs on a replica in check mode. It simulates the cluster-wide changes that the leader would make,
 // provided that the leader is in the run.
-func (r *Role) predictSettings(ctx context.Context, t *runner.Target, leader string) {
+func (r *run) predictSettings(ctx context.Context, t *runner.Target, leader string) {
 	if !t.Check || slices.Contains(t.LeftOut, leader) {
 		return
 	}
@@ -191,12 +191,12 @@ func wouldChangeSettings(ctx context.Context, t *runner.Target) bool {
 }
 
 // wantedSettings returns the dynamic configuration, with a synchronous mode that all members support.
-func (r *Role) wantedSettings(ctx context.Context, o *runner.Observer) (settings.Wanted, error) {
+func (r *run) wantedSettings(ctx context.Context, o *runner.Observer) (settings.Wanted, error) {
 	decided, err := r.withCommonMode(ctx, o)
 	if err != nil {
 		return settings.Wanted{}, err
 	}
-	side, err := r.asRegion().Settings(ctx, o)
+	side, err := r.asFollower().Settings(ctx, o)
 	if err != nil {
 		return settings.Wanted{}, err
 	}

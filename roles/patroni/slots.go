@@ -111,7 +111,7 @@ func slotSettings(slots map[string]Slot) settings.Map {
 
 // applySlots declares the permanent slots to Patroni and waits until the members have them. It must run after the
 // databases are created, because logical slots need them.
-func (r *Role) applySlots(ctx context.Context, t *runner.Target) error {
+func (r *run) applySlots(ctx context.Context, t *runner.Target) error {
 	if len(r.Slots) == 0 && allowsLogicalSlots(t.View) {
 		return t.Ensure(ctx, r.declareSlots(t, settings.Map{}))
 	}

@@ -2,18 +2,15 @@ package patroni
 
 import (
 	"context"
-	"slices"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	hostcmd "github.com/pgrun/pgrun/internal/hostcmd/region"
-	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/copyplan"
 	"github.com/pgrun/pgrun/roles/internal/member/settings"
+	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
-	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/upgradestate"
-	"github.com/pgrun/pgrun/roles/internal/procedure/region"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -27,7 +24,7 @@ var (
 
 // Side reports whether the cluster accepts writes.
 func (*Role) Side(ctx context.Context, o *runner.Observer, withSettings bool) runner.Side {
-	return region.ReportSide(ctx, o, withSettings)
+	return standbykit.ReportSide(ctx, o, withSettings)
 }
 
 // Replicated returns the inventory keys that must be the same in a standby cluster and its source: the passwords of the
@@ -36,12 +33,9 @@ func (*Role) Replicated() []string {
 	return []string{"superuser_password", "replication_password", "rewind_password"}
 }
 
-func (r *Role) asRegion() region.Region {
-	work := r.maintenanceWork()
-	return region.Region{
-		Member: work.Member, ReplicationPassword: r.ReplicationPassword, LoseSlots: work.LoseSlots, Unused: work.Unused,
-		Lead: r.applyIfLeader, OwnObjects: r.createOwnObjects, LogicalSlots: r.logicalSlots(), Run: &r.change,
-		CopyMaxRateMB: r.CopyMaxRateMB,
+func (r *Role) asFollower() standbykit.Follower {
+	return standbykit.Follower{
+		Member: r.asMember(), ReplicationPassword: r.ReplicationPassword, CopyMaxRateMB: r.CopyMaxRateMB,
 		Bootstrap: func(ctx context.Context, o *runner.Observer) (settings.Map, error) {
 			decided, err := r.withOwnMode(ctx, o)
 			if err != nil {
@@ -69,8 +63,8 @@ func (r *Role) createOwnObjects(ctx context.Context, t *runner.Target) error {
 
 // prepareStandby prepares a member of a standby cluster or of its source. It must run before Patroni's files are
 // written.
-func (r *Role) prepareStandby(ctx context.Context, t *runner.Target) (err error) {
-	if r.adopting, err = r.asRegion().Adopting(ctx, t); err != nil {
+func (r *run) prepareStandby(ctx context.Context, t *runner.Target) (err error) {
+	if r.adopting, err = r.asFollower().Adopting(ctx, t); err != nil {
 		return err
 	}
 	if ca := clusterSection(t.View).StandbyCACertificate; ca != "" {
@@ -78,23 +72,23 @@ func (r *Role) prepareStandby(ctx context.Context, t *runner.Target) (err error)
 			return err
 		}
 	}
-	return r.asRegion().Seed(ctx, t)
+	return r.asFollower().Seed(ctx, t)
 }
 
 // configureStandby adds the settings that a member needs to replicate from the other cluster. Patroni uses the same
 // credentials for that cluster as for its own leader.
-func (r *Role) configureStandby(f *configFile, v *runner.View, paths postgres.Paths) {
+func (r *run) configureStandby(f *configFile, v *runner.View, paths postgres.Paths) {
 	if !cluster.Replicates(v) {
 		return
 	}
 	f.PostgreSQL.FromSource = r.newCopyMethod(hostcmd.CopySource(), paths, copyplan.Standby)
 	// so that Patroni never bootstraps an empty primary if the record in etcd is missing
 	if clusterSection(v).StandbyOf != "" {
-		f.Bootstrap.DCS = f.Bootstrap.DCS.With(region.Following(v))
+		f.Bootstrap.DCS = f.Bootstrap.DCS.With(standbykit.Following(v))
 	}
 	logins := f.PostgreSQL.Authentication
 	mode := conf.Verify
-	if source, foreign := region.Foreign(v); foreign {
+	if source, foreign := standbykit.Foreign(v); foreign {
 		if !r.adopting {
 			return
 		}
@@ -123,30 +117,5 @@ const fromLeader = "from_leader"
 func (r *Role) newCopyMethod(command helper.Command, paths postgres.Paths, reason string) *replicaMethod {
 	return &replicaMethod{
 		Command: program.Line(command, paths.Bin), WALDir: paths.WAL, MaxRate: r.CopyMaxRateMB << 10, Reason: reason,
-	}
-}
-
-// requirePrimary wraps the actions that write to the database, so that they refuse to run on a standby cluster. It also
-// makes a major upgrade warn about its effect on a standby cluster.
-func requirePrimary(actions []runner.Action) []runner.Action {
-	for i, a := range actions {
-		if slices.Contains([]string{"open-drill", upgradestate.Rehearse}, a.Name) {
-			actions[i].Do = inOrder(func(ctx context.Context, t *runner.Target) error {
-				err := rest.RefuseStandby(ctx, t.Observer)
-				if err == nil && a.Name == upgradestate.Rehearse {
-					warnOfStandby(t)
-				}
-				return err
-			}, a.Do)
-		}
-	}
-	return actions
-}
-
-func warnOfStandby(t *runner.Target) {
-	if standby := t.Partner().Name; standby != "" {
-		t.Warn("a standby cluster cannot follow pg_upgrade. %s stays on the old version, serves pre-upgrade data, and "+
-			"cannot take over without losing all later writes. To reinitialize it when the upgrade is finished, run "+
-			"`pgrun region-rejoin.yml -e consent=%[1]s`", standby)
 	}
 }

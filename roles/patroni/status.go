@@ -18,14 +18,14 @@ import (
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	etcdjournal "github.com/pgrun/pgrun/roles/etcd/journal"
 	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/member/fence"
+	"github.com/pgrun/pgrun/roles/internal/member/maintenance"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
+	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/patroni/health"
-	"github.com/pgrun/pgrun/roles/internal/procedure/imports"
-	"github.com/pgrun/pgrun/roles/internal/procedure/maintenance"
-	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/upgradestate"
-	"github.com/pgrun/pgrun/roles/internal/procedure/region"
-	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
+	"github.com/pgrun/pgrun/roles/internal/state/restorestate"
+	"github.com/pgrun/pgrun/roles/internal/state/upgradestate"
 	"github.com/pgrun/pgrun/roles/internal/status/failover"
 	"github.com/pgrun/pgrun/roles/internal/status/logfaults"
 	"github.com/pgrun/pgrun/roles/internal/status/observe"
@@ -41,16 +41,16 @@ import (
 
 // collectStatus returns this member's current status. Every member evaluates the whole cluster, so that a fault is
 // reported no matter which host is unreachable.
-func (r *Role) collectStatus(ctx context.Context, o *runner.Observer) (runner.Status, error) {
+func (r *run) collectStatus(ctx context.Context, o *runner.Observer) (runner.Status, error) {
 	return r.readStatus(ctx, o, true)
 }
 
 // collectCauses is the status for a wait, which has its own gauges. It does not take the time to measure rates.
-func (r *Role) collectCauses(ctx context.Context, o *runner.Observer) (runner.Status, error) {
+func (r *run) collectCauses(ctx context.Context, o *runner.Observer) (runner.Status, error) {
 	return r.readStatus(ctx, o, false)
 }
 
-func (r *Role) readStatus(ctx context.Context, o *runner.Observer, measures bool) (status runner.Status, err error) {
+func (r *run) readStatus(ctx context.Context, o *runner.Observer, measures bool) (status runner.Status, err error) {
 	var unfinished []runner.Finding
 	var procedure *runner.Journal
 	var down bool
@@ -58,7 +58,7 @@ func (r *Role) readStatus(ctx context.Context, o *runner.Observer, measures bool
 	o = server.Observer
 	err = runInParallel(func() error {
 		procedure, _ = etcdjournal.Glance(ctx, api.Of(o.View, o.Get), o.View) // the etcd hosts report their own faults
-		unfinished = append(restoreFaults(o, procedure), explainStop(fault.ClusterFenced, region.CheckFence(ctx, o))...)
+		unfinished = append(restoreFaults(o, procedure), explainStop(fault.ClusterFenced, fence.Check(ctx, o))...)
 		return nil
 	}, func() (err error) {
 		status, err = service.DownAs(ctx, o, "Patroni", conf.Unit, ownFault(fault.ServiceDown, runner.FaultDown))
@@ -76,8 +76,8 @@ func (r *Role) readStatus(ctx context.Context, o *runner.Observer, measures bool
 		withdrawFaults(&status)
 	}
 	status.AddFindings(unfinished...)
-	if measures {
-		unread := imports.AddStatus(ctx, o, procedure, server.IsPrimary, server.Barred, &status)
+	if measures && r.hooks.AddStatus != nil {
+		unread := r.hooks.AddStatus(ctx, o, procedure, server.IsPrimary, server.Barred, &status)
 		err = cmp.Or(err, unread)
 	}
 	if !slices.ContainsFunc(status.Findings, func(f runner.Finding) bool {
@@ -180,7 +180,7 @@ func (r *Role) memberStatus(ctx context.Context, server *sessions.Server, node r
 	serverlimits.ExamineSuspects(ctx, server, &logged, ofServer)
 	logged.ExcuseBarred(server.Barred)
 	logged.AddTo(status)
-	return errors.Join(unanswered, unknownDelay, region.Status(ctx, o, node, status))
+	return errors.Join(unanswered, unknownDelay, standbykit.Status(ctx, o, node, status))
 }
 
 func describeOldMajor(runs, wanted int) runner.Finding {

@@ -4,18 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"path"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/gauge"
-	"github.com/pgrun/pgrun/internal/hostcmd/replica"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/deletion"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/pki"
@@ -128,6 +124,10 @@ func unpreparedDirs(ctx context.Context, r modules.Reader, dirs []string) (left 
 // password.
 func isNotAdmitted(text string) bool { return hostlog.IsLoginRejected(text, postgres.RewindUser) }
 
+func (r *Role) leaderLocationsNow(ctx context.Context, t *runner.Target) ([]string, error) {
+	return r.leaderLocations(ctx, t, 0)
+}
+
 // leaderLocations queries the leader, if it is another member, for its tablespace directories.
 //
 // Bounded: it waits for the leader to reload pg_hba.conf.
@@ -199,66 +199,4 @@ func (r *Role) queryLocations(ctx context.Context, h modules.Host, o *runner.Obs
 	return slices.DeleteFunc(strings.Split(string(result.Stdout), "\n"), func(dir string) bool {
 		return !path.IsAbs(dir) || path.Clean(dir) != dir
 	}), nil
-}
-
-// clearPartialClone deletes the WAL and tablespace files left by an interrupted clone, for reinit.yml. pg_basebackup
-// requires these directories to be empty. Patroni cannot clear them itself: it finds them through symlinks in the data
-// directory, but an interrupted clone has not created those symlinks yet.
-func clearPartialClone(ctx context.Context, t *runner.Target, locations []string) (found bool, err error) {
-	major := clusterSection(t.View).PostgresVersion
-	paths := postgresSection(t.View).Paths(major, t.Cluster)
-	whole, err := postgres.HoldsData(ctx, t, paths.Data)
-	if err != nil {
-		return false, err
-	}
-	manifest, err := modules.Lookup(ctx, t, paths.Data+"/"+replica.Manifest)
-	if err != nil {
-		return false, err
-	}
-	if whole || manifest != nil { // pgBackRest makes the symlinks first, and goes on with its files
-		return false, nil
-	}
-	left, err := entriesOf(ctx, t, locations, fmt.Sprintf("PG_%d_", major))
-	if err != nil {
-		return false, err
-	}
-	if paths.WAL != "" {
-		wal, err := entriesOf(ctx, t, []string{paths.WAL}, "")
-		if err != nil {
-			return false, err
-		}
-		left = append(left, wal...)
-	}
-	if len(left) == 0 {
-		return false, nil
-	}
-	return true, t.Ensure(ctx, modules.Always("leftover WAL and tablespaces", deleteLeftovers(left)))
-}
-
-func deleteLeftovers(paths []string) modules.Change {
-	remove := func(ctx context.Context, h modules.Host) error {
-		return deletion.Job{User: postgres.Superuser}.Delete(ctx, h, paths...)
-	}
-	return modules.Change{Summary: "deleted", Deadline: gauge.Deadline, Apply: remove,
-		Label: modules.Verb("delete").Of("leftover WAL and tablespaces")}
-}
-
-// entriesOf returns the paths of the entries in these directories whose names start with prefix.
-func entriesOf(ctx context.Context, r modules.Reader, dirs []string, prefix string) ([]string, error) {
-	var paths []string
-	for _, dir := range dirs {
-		names, err := r.ReadDir(ctx, dir)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		for _, name := range names {
-			if strings.HasPrefix(name, prefix) {
-				paths = append(paths, dir+"/"+name)
-			}
-		}
-	}
-	return paths, nil
 }

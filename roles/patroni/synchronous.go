@@ -68,7 +68,7 @@ func (r *Role) withOwnMode(ctx context.Context, o *runner.Observer) (*Role, erro
 
 // withCommonMode returns a copy of r in which synchronous_mode "auto" is resolved to the best mode that every member's
 // Patroni supports.
-func (r *Role) withCommonMode(ctx context.Context, o *runner.Observer) (*Role, error) {
+func (r *run) withCommonMode(ctx context.Context, o *runner.Observer) (*Role, error) {
 	if r.SynchronousMode != synchronousAuto || !r.isSynchronous(o.View) {
 		return r.withMode(o.View, r.publishedMode(o.View)), nil
 	}

@@ -53,7 +53,7 @@ func TestSynchronousModeOfAll(t *testing.T) {
 		}
 		h := fake.New()
 		h.Serve("GET", "http://10.0.0.11:8008/config", 200, `{"synchronous_mode":`+c.live+`}`)
-		r := &Role{SynchronousMode: c.mode}
+		r := &run{Role: &Role{SynchronousMode: c.mode}}
 		decided, err := r.withCommonMode(t.Context(), withVersions(t, h, versions...))
 		if err != nil || decided.SynchronousMode != c.want {
 			t.Errorf("%s, %s, live %s: %+v, %v, want %s", c.mode, c.versions, c.live, decided, err, c.want)

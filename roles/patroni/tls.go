@@ -166,7 +166,7 @@ func setServerTLS(local map[string]string, v *runner.View) {
 }
 
 // upstreamLogin returns the credentials with which Patroni and PostgreSQL log in to the upstream server.
-func (r *Role) upstreamLogin(user string, password config.Secret) credentials {
+func (r *run) upstreamLogin(user string, password config.Secret) credentials {
 	c := credentials{Username: user, Password: quotedString(password.Reveal())}
 	if r.verifies {
 		// The host name can be verified: each server's certificate lists the address that Patroni advertises.
@@ -204,7 +204,7 @@ func (own installedConfig) refuseUncertified(_ context.Context, t *runner.Target
 // enableVerification makes a running member start verifying its upstream server. The change forces a reconnect, and
 // commits may block if the reconnect fails. Any server may become the upstream, so verification is enabled only once
 // all servers present their certificates.
-func (r *Role) enableVerification(ctx context.Context, t *runner.Target) error {
+func (r *run) enableVerification(ctx context.Context, t *runner.Target) error {
 	own, err := conf.Read(ctx, t)
 	if err != nil || own.Verifies() || !allHaveCerts(t.View) || r.adopting { // Apply already reported any error
 		return nil

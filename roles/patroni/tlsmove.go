@@ -10,8 +10,8 @@ import (
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/member/maintenance"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
-	"github.com/pgrun/pgrun/roles/internal/procedure/maintenance"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -27,7 +27,7 @@ func staysPlain(ctx context.Context, o *runner.Observer) bool {
 	return false
 }
 
-func (r *Role) enableTLSAction(work maintenance.Work) runner.Action {
+func (r *run) enableTLSAction(work maintenance.Work) runner.Action {
 	return runner.Action{
 		Name: pki.EnableAction, Wanted: pki.WantsMove, OneByOne: true, Gate: work.Healthy, Settle: member.Settle,
 		Do: r.enableTLS,
@@ -51,7 +51,7 @@ func (r *Role) enableTLSAction(work maintenance.Work) runner.Action {
 // is one step with the change of the file, so that no later run takes the file for what Patroni uses.
 //
 // Bounded: Patroni starts without the database.
-func (r *Role) enableTLS(ctx context.Context, t *runner.Target) error {
+func (r *run) enableTLS(ctx context.Context, t *runner.Target) error {
 	r.verifies, r.identity, r.staysPlain = readInstalled(ctx, t).Verifies(), r.watchdogSpec().Identity(ctx, t), false
 	content, err := r.buildConfig(ctx, t)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/member"
-	"github.com/pgrun/pgrun/roles/internal/procedure/region"
+	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/roles/patroni/internal/hardening"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -64,7 +64,7 @@ func (r *Role) Validate(v *runner.View) {
 	r.validateDelay(v)
 	r.validateWithout(v)
 	r.validateAlike(v)
-	region.Validate(v, allHaveCerts)
+	standbykit.Validate(v, allHaveCerts)
 	if v.Size("etcd") == 0 {
 		v.Problem("", "the cluster %s has no host in the group etcd, but Patroni needs etcd to agree on the leader; add "+
 			"three of its hosts to that group (clusters cannot share etcd: a host has one cluster.name)", v.Cluster)
@@ -180,7 +180,7 @@ func reportSourcePassword(v *runner.View, s password) {
 }
 
 func hasForeignSource(v *runner.View) bool {
-	_, has := region.Foreign(v)
+	_, has := standbykit.Foreign(v)
 	return has
 }
 

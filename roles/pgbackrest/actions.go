@@ -11,9 +11,9 @@ import (
 	"github.com/pgrun/pgrun/internal/status/audit"
 	"github.com/pgrun/pgrun/internal/status/details"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/procedure/clone"
-	"github.com/pgrun/pgrun/roles/internal/procedure/region/regionstate"
-	"github.com/pgrun/pgrun/roles/internal/procedure/restore"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
+	"github.com/pgrun/pgrun/roles/internal/state/clonestate"
+	"github.com/pgrun/pgrun/roles/internal/state/regionstate"
 	"github.com/pgrun/pgrun/roles/internal/status/backupstatus"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
@@ -21,13 +21,13 @@ import (
 
 // request holds the variables of a run that the role reads.
 type request struct {
-	restore.Request
+	restorekit.Request
 	backupType string // of backup.yml
 	failoverTo string // the cluster that a failover promotes
 }
 
 func parseRequest(given map[string]string) request {
-	return request{restore.ParseRequest(given), cmp.Or(given["type"], "incr"), given["to"]}
+	return request{restorekit.ParseRequest(given), cmp.Or(given["type"], "incr"), given["to"]}
 }
 
 // Actions returns the actions of the pgbackrest role.
@@ -60,7 +60,7 @@ func (r *Role) Actions() []runner.Action {
 				What: "the type of backup; the default is incr, which copies the changes since the last backup"},
 		}},
 		runner.Action{Name: regionstate.Archive, Wanted: r.Wanted, Do: r.archiveAfterFailover},
-		runner.Action{Name: clone.Stanza, Wanted: r.takesBackups, Unanimous: true, Do: r.adoptClone},
+		runner.Action{Name: clonestate.Stanza, Wanted: r.takesBackups, Unanimous: true, Do: r.adoptClone},
 		runner.Action{Name: "begin-backup", Wanted: r.takesBackups, Do: r.backupAction(false)},
 		runner.Action{Name: details.Action, Wanted: r.takesBackups, Show: r.showTimelines},
 		runner.Action{Name: consult.Backups, Wanted: isBackupHost, Show: r.showStoredBackups},
@@ -69,7 +69,7 @@ func (r *Role) Actions() []runner.Action {
 		runner.Action{Name: audit.Action, Wanted: r.takesBackups, Show: r.auditBackups},
 		r.destroyCheckAction(), r.destroyBackupsAction(),
 		runner.Action{Name: "try", Wanted: isBackupHost, Do: withLocales(onlyPrimary(r.runRestoreTest))},
-	), append(r.restoreActions(), r.upgradeActions()...)...)
+	), r.upgradeActions()...)
 }
 
 // awaitBackup keeps a reboot from interrupting a backup.

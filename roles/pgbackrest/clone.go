@@ -6,7 +6,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/procedure/clone"
+	"github.com/pgrun/pgrun/roles/internal/state/clonestate"
 	"github.com/pgrun/pgrun/roles/internal/status/backupstatus"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -14,7 +14,7 @@ import (
 // adoptClone makes the clone's own repositories accept its new system identifier. Earlier backups stay until they
 // expire. The first step of clone.yml has checked that they are this cluster's.
 func (r *Role) adoptClone(ctx context.Context, t *runner.Target) error {
-	if err := clone.RefuseTags(t.Observer); err != nil {
+	if err := clonestate.RefuseTags(t.Observer); err != nil {
 		return err
 	}
 	if takesBackups, err := r.takesBackupsNow(ctx, t); !takesBackups {

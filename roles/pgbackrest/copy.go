@@ -15,11 +15,12 @@ import (
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 	"github.com/pgrun/pgrun/roles/internal/deletion"
 	"github.com/pgrun/pgrun/roles/internal/job"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
-	"github.com/pgrun/pgrun/roles/internal/procedure/restore"
+	"github.com/pgrun/pgrun/roles/internal/seam"
 	"github.com/pgrun/pgrun/roles/internal/status/backupstatus"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -35,7 +36,7 @@ func (r *Role) copyOn(v *runner.View) backupstatus.Copy {
 
 // copyService returns the systemd unit that runs a point-in-time copy of the cluster. The unit does not start at boot,
 // and systemd unloads it after a failure.
-func (r *Role) copyService(v *runner.View, c restore.Copy) string {
+func (r *Role) copyService(v *runner.View, c restorekit.Copy) string {
 	options := `"` + strings.Join(c.Options, `" "`) + `"`
 	return `# Written by pgrun.
 [Unit]
@@ -49,9 +50,13 @@ KillSignal=SIGQUIT
 ` + renderJobSettings(layoutOf(v).copyUnit(), r.copyDir()) + r.restoredDataSandbox(layoutOf(v))
 }
 
+func (r *Role) copyAction(chooser seam.CopyChooser) seam.Do {
+	return withLocales(func(ctx context.Context, t *runner.Target) error { return r.runCopy(ctx, t, chooser) })
+}
+
 // runCopy implements the copy action. It restores the cluster to a point in time in a separate directory and starts
 // PostgreSQL there. Local users connect through its Unix socket.
-func (r *Role) runCopy(ctx context.Context, t *runner.Target) error {
+func (r *Role) runCopy(ctx context.Context, t *runner.Target, chooser seam.CopyChooser) error {
 	if parseRequest(t.Given).EndsCopy {
 		return r.endCopy(ctx, t)
 	}
@@ -63,13 +68,13 @@ func (r *Role) runCopy(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if there != nil {
-		return r.joinCopy(ctx, t, there)
+		return r.joinCopy(ctx, t, chooser, there)
 	}
-	return r.startCopy(ctx, t)
+	return r.startCopy(ctx, t, chooser)
 }
 
-func (r *Role) startCopy(ctx context.Context, t *runner.Target) error {
-	c, err := restore.CopyOf(ctx, t.Observer)
+func (r *Role) startCopy(ctx context.Context, t *runner.Target, chooser seam.CopyChooser) error {
+	c, err := chooser.Choose(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
@@ -109,8 +114,10 @@ func (r *Role) startCopy(ctx context.Context, t *runner.Target) error {
 }
 
 // joinCopy follows the copy that an earlier run has begun. It refuses one of another target, or that has stopped.
-func (r *Role) joinCopy(ctx context.Context, t *runner.Target, there *backupstatus.Copied) error {
-	c, err := restore.DescribeCopy(t.Observer)
+func (r *Role) joinCopy(ctx context.Context, t *runner.Target, chooser seam.CopyChooser,
+	there *backupstatus.Copied,
+) error {
+	c, err := chooser.Describe(t.Observer)
 	if err != nil {
 		return err
 	}
@@ -122,7 +129,7 @@ func (r *Role) joinCopy(ctx context.Context, t *runner.Target, there *backupstat
 	return r.followCopy(ctx, t, newCopyJob(t.View, c), c)
 }
 
-func (r *Role) followCopy(ctx context.Context, t *runner.Target, j *job.Job, c restore.Copy) error {
+func (r *Role) followCopy(ctx context.Context, t *runner.Target, j *job.Job, c restorekit.Copy) error {
 	if t.Check {
 		return nil
 	}
@@ -137,13 +144,13 @@ func (r *Role) followCopy(ctx context.Context, t *runner.Target, j *job.Job, c r
 }
 
 // newCopyJob returns the job that restores the copy, and replays WAL until its server accepts writes.
-func newCopyJob(v *runner.View, c restore.Copy) *job.Job {
+func newCopyJob(v *runner.View, c restorekit.Copy) *job.Job {
 	unit := layoutOf(v).copyUnit()
 	outcome := func(_ context.Context, _ modules.Reader, end job.End) error {
 		if end.Unit.ActiveState == "active" {
 			return nil
 		}
-		if restore.IsTargetUnreached(&modules.ExitError{Stderr: strings.Join(end.Log, "\n")}) {
+		if restorekit.IsTargetUnreached(&modules.ExitError{Stderr: strings.Join(end.Log, "\n")}) {
 			return modules.Hint(fmt.Errorf("the archive ended before %s", c.Moment), "%s", c.Unreached)
 		}
 		return modules.Hint(fmt.Errorf("the copy did not finish: %s", quoteEnd(end)),
@@ -166,20 +173,12 @@ func isFirstReachable(o *runner.Observer) bool {
 	return false
 }
 
-// requireBackupHost reports a problem if the cluster has no backup host to hold a point-in-time copy.
-func requireBackupHost(v *runner.View) {
-	if len(v.Group(group)) == 0 {
-		v.Problem("", "a copy is made on a host of the group backup, but cluster %s has none: add one, or use `pgbackrest "+
-			"restore` by hand on another host", v.Cluster)
-	}
-}
-
 const readCopy = `SELECT pg_catalog.json_build_object('newest', pg_catalog.pg_last_xact_replay_timestamp(),
   'invalid', ARRAY(SELECT datname FROM pg_catalog.pg_database WHERE datconnlimit OPERATOR(pg_catalog.=) '-2'));
 `
 
 // reportCopy reports the state of the point-in-time copy and the commands to use it.
-func (r *Role) reportCopy(ctx context.Context, t *runner.Target, c restore.Copy) error {
+func (r *Role) reportCopy(ctx context.Context, t *runner.Target, c restorekit.Copy) error {
 	major := cmp.Or(c.Major, runner.Section[*cluster.Role](t.View).PostgresVersion)
 	server := postgres.Server{Bin: (&postgres.Role{}).Paths(major, "").Bin, Data: r.copyDir() + "/data",
 		Socket: r.copyDir(), Port: 5432, Major: major, Account: layoutOf(t.View).User()}
@@ -200,7 +199,7 @@ func (r *Role) reportCopy(ctx context.Context, t *runner.Target, c restore.Copy)
 		last = state.Newest.UTC().Format(time.RFC3339Nano)
 	}
 	t.Report(fmt.Sprintf("a copy of the cluster is running: %s; last transaction: %s", c.Moment, last), 0)
-	leader := restore.FindLeader(ctx, pki.FolderOf(t.View).Reader(t), t.View)
+	leader := restorekit.FindLeader(ctx, pki.FolderOf(t.View).Reader(t), t.View)
 	for _, line := range r.tableRestoreCommands(t, major, leader) {
 		t.Report(line, 0)
 	}

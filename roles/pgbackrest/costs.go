@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/pgrun/pgrun/internal/change/cost"
-	"github.com/pgrun/pgrun/roles/internal/procedure/backupexpire"
+	"github.com/pgrun/pgrun/roles/internal/backups/retention"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -33,7 +33,7 @@ func (r *Role) measureLostBackups(ctx context.Context, e *cost.Estimate) error {
 		return err
 	}
 	if present != "" {
-		backupexpire.MeasureLoss(ctx, e, present, kept.renderConfig(e.View, sizing{}))
+		retention.MeasureLoss(ctx, e, present, kept.renderConfig(e.View, sizing{}))
 	}
 	return nil
 }

@@ -13,8 +13,9 @@ import (
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/footprint"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
-	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart"
+	"github.com/pgrun/pgrun/roles/internal/state/downtime"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -28,7 +29,7 @@ func (r *Role) destroyCheckAction() runner.Action {
 func (r *Role) destroyBackupsAction() runner.Action {
 	return runner.Action{
 		Name: "destroy-backups", Wanted: r.Wanted, Takes: []runner.Variable{runner.Consent()},
-		Do: stopstart.During(stopstart.Destroying, r.destroyBackups),
+		Do: downtime.During(downtime.Destroying, r.destroyBackups),
 	}
 }
 
@@ -55,14 +56,14 @@ func (r *Role) describeBackups(o *runner.Observer) string {
 	switch {
 	case len(places) == 0:
 		return ""
-	case stopstart.DeletesBackups(o):
+	case downtime.DeletesBackups(o):
 		return "DELETES the backups of " + o.Cluster + " in " + strings.Join(places, ", ")
 	}
 	return "keeps the backups in " + strings.Join(places, ", ")
 }
 
 // destroyBackups deletes the cluster's backups, or sets them aside so that a new cluster can have its name.
-func (r *Role) destroyBackups(ctx context.Context, t *runner.Target, record stopstart.Record) error {
+func (r *Role) destroyBackups(ctx context.Context, t *runner.Target, record downtime.Record) error {
 	if ours, err := isSetUp(ctx, t.Observer); !ours {
 		return err
 	}
@@ -80,13 +81,13 @@ func (r *Role) destroyBackups(ctx context.Context, t *runner.Target, record stop
 // vacateDirectory takes the cluster's stanza out of a repository, and leaves those of other clusters.
 func vacateDirectory(ctx context.Context, t *runner.Target, dir string, began time.Time) error {
 	parts := []string{"/backup/" + t.Cluster, "/archive/" + t.Cluster}
-	if stopstart.DeletesBackups(t.Observer) {
-		return t.Ensure(ctx, stopstart.Delete("delete the backups in "+dir, dir+parts[0], dir+parts[1]))
+	if downtime.DeletesBackups(t.Observer) {
+		return t.Ensure(ctx, footprint.Delete("delete the backups in "+dir, dir+parts[0], dir+parts[1]))
 	}
 	aside := dir + "/destroyed-" + began.Format("20060102-150405")
 	var commands [][]string
 	for _, part := range parts {
-		content, err := stopstart.ListPrefixed(ctx, t, dir+part, "")
+		content, err := footprint.ListPrefixed(ctx, t, dir+part, "")
 		if err != nil {
 			return err
 		}
@@ -117,7 +118,7 @@ func vacateDirectory(ctx context.Context, t *runner.Target, dir string, began ti
 // vacateSharedRepo handles a bucket or a shared directory. Any cluster of the same name can write to those, so the
 // member's data must show that the backups are its own.
 func (r *Role) vacateSharedRepo(ctx context.Context, t *runner.Target, p repository, began time.Time) error {
-	place, deletes := r.repoLocation(p), stopstart.DeletesBackups(t.Observer)
+	place, deletes := r.repoLocation(p), downtime.DeletesBackups(t.Observer)
 	if p.s3 && !deletes {
 		t.Warn("the backups stay in %s. A new cluster named %s either restores them, or needs another "+
 			"pgbackrest.s3.folder", place, t.Cluster)
@@ -149,7 +150,7 @@ func leaveSharedRepo(t *runner.Target, place string, why error) error {
 	if t.Place("postgres", t.Host.Name) < t.Size("postgres")-1 {
 		return nil
 	}
-	if stopstart.DeletesBackups(t.Observer) {
+	if downtime.DeletesBackups(t.Observer) {
 		return runner.Refusing("the backups in %s are not deleted", place).Because("%v", why).
 			Next("to leave them there, run `pgrun destroy.yml -e consent=%s`", t.Cluster)
 	}

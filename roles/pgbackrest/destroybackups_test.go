@@ -6,14 +6,14 @@ import (
 	"testing/synctest"
 
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart"
+	"github.com/pgrun/pgrun/roles/internal/state/downtime"
 	"github.com/pgrun/pgrun/runner"
 )
 
 const ownBackups, otherBackups = "/var/lib/pgbackrest/backup/orders", "/var/lib/pgbackrest/backup/stock"
 
 // destroyBackups sets a host up with a section, and runs that step of destroy.yml in a phase.
-func destroyBackups(t *testing.T, h *fake.Host, host, section, backups string, phase stopstart.Phase) error {
+func destroyBackups(t *testing.T, h *fake.Host, host, section, backups string, phase downtime.Phase) error {
 	t.Helper()
 	c := newInventory(t, section)
 	if steps, err := c.Apply(t, host, "pgbackrest", h, false); err != nil {
@@ -24,7 +24,7 @@ func destroyBackups(t *testing.T, h *fake.Host, host, section, backups string, p
 	h.Put(otherBackups+"/backup.info", "")
 	c.Given = map[string]string{"backups": backups}
 	target, _ := c.Target(t, host, "pgbackrest", h, false)
-	if err := (stopstart.Record{Phase: phase}).Save(t.Context(), target); err != nil {
+	if err := (downtime.Record{Phase: phase}).Save(t.Context(), target); err != nil {
 		t.Fatal(err)
 	}
 	return c.Action(t, host, "pgbackrest", "destroy-backups").Do(t.Context(), target)
@@ -33,12 +33,12 @@ func destroyBackups(t *testing.T, h *fake.Host, host, section, backups string, p
 func TestDestroyDeletesBackupsOnlyOnRequest(t *testing.T) {
 	for _, x := range []struct {
 		backups        string
-		phase          stopstart.Phase
+		phase          downtime.Phase
 		deletes, moves bool
 	}{
-		{"", stopstart.Destroying, false, true},
-		{"delete", stopstart.Destroying, true, false},
-		{"delete", stopstart.Stopped, false, false},
+		{"", downtime.Destroying, false, true},
+		{"delete", downtime.Destroying, true, false},
+		{"delete", downtime.Stopped, false, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			h := newMachine()
@@ -62,7 +62,7 @@ func TestDestroyLeavesABucketThatNoDataProvesItsOwn(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h := newMachine()
 			h.Fail(1, "could not open file", "/usr/lib/postgresql/17/bin/pg_controldata")
-			err := destroyBackups(t, h, "db2", password+storage, backups, stopstart.Destroying)
+			err := destroyBackups(t, h, "db2", password+storage, backups, downtime.Destroying)
 			if runner.IsRefused(err) != isRefused || (err != nil) != isRefused {
 				t.Errorf("backups=%s: %v", backups, err)
 			}

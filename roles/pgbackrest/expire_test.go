@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
+	"github.com/pgrun/pgrun/roles/internal/procedure/attach"
 	"github.com/pgrun/pgrun/roles/pgbackrest"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -129,7 +130,7 @@ func TestRetentionByCount(t *testing.T) {
 }
 
 func TestExpireVariables(t *testing.T) {
-	action, _ := runner.ActionOf(pgbackrest.New(), "expire") // as the controller does
+	action, _ := runner.ActionOf(attach.PgBackRest(pgbackrest.New()), "expire") // as the controller does
 	view, _ := newInventory(t, password+storage).View(t, "db1", "pgbackrest")
 	for given, isValid := range map[string]bool{
 		"repository=s3": true, "repository=folder": false, "keep_full=1": true, "keep_full=0": false, "keep_full=x": false,

@@ -8,7 +8,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart"
+	"github.com/pgrun/pgrun/roles/internal/footprint"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -29,14 +29,14 @@ func (r *Role) Footprints(ctx context.Context, o *runner.Observer, c runner.Clai
 		Files: []string{unitDir + l.backupUnit(""), l.spoolDir() + "/archive/" + o.Cluster, l.Dir()},
 	}
 	list := []runner.Footprint{
-		kept, own, stopstart.Service(runner.StageStore, []string{l.serverUnit()}),
-		stopstart.Timer("pgrun-missing-wal" + l.Suffix),
+		kept, own, footprint.Service(runner.StageStore, []string{l.serverUnit()}),
+		footprint.Timer("pgrun-missing-wal" + l.Suffix),
 	}
 	for _, timer := range r.backupTimers(o.View) {
-		list = append(list, stopstart.Timer(strings.TrimSuffix(timer.name, ".timer")))
+		list = append(list, footprint.Timer(strings.TrimSuffix(timer.name, ".timer")))
 	}
 	if o.Host.In("postgres") { // a new cluster would find dropped WAL in these logs
-		list = append(list, stopstart.Timer(droppedUnit, logs+"-archive-push-async.log", logs+"-push-all.log"),
+		list = append(list, footprint.Timer(droppedUnit, logs+"-archive-push-async.log", logs+"-push-all.log"),
 			runner.Footprint{Stage: runner.StageSchedule, Jobs: []string{
 				"pgrun-restore.service", "pgrun-restore-files.service", "pgrun-restore-replay.service",
 			}})
@@ -65,7 +65,7 @@ func isSetUp(ctx context.Context, o *runner.Observer) (bool, error) {
 		return false, err
 	}
 	if !strings.Contains(string(text), "\n["+o.Cluster+"]\n") {
-		return false, stopstart.RefuseOtherCluster(o.View, l.Config(), stanzaOf(string(text)))
+		return false, footprint.RefuseOtherCluster(o.View, l.Config(), stanzaOf(string(text)))
 	}
 	return true, nil
 }

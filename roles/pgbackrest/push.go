@@ -12,7 +12,7 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
-	"github.com/pgrun/pgrun/roles/internal/procedure/restore"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -33,7 +33,7 @@ const (
 func (r *Role) programFiles(v *runner.View, facts runner.Facts, queueMB int64) []modules.Module {
 	files := append([]modules.Module{program.Install()}, r.backupScripts(v, facts)...)
 	if v.Host.In(group) {
-		files = append(files, scriptFile(layoutOf(v).getWALPath(), restore.GetWAL))
+		files = append(files, scriptFile(layoutOf(v).getWALPath(), restorekit.GetWAL()))
 	}
 	if !v.Host.In("postgres") {
 		return files

@@ -14,7 +14,8 @@ import (
 	"github.com/pgrun/pgrun/roles/etcd"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/api/etcdtest"
-	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
+	"github.com/pgrun/pgrun/roles/internal/procedure/attach"
+	"github.com/pgrun/pgrun/roles/internal/state/restorestate"
 	"github.com/pgrun/pgrun/roles/patroni"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
@@ -30,7 +31,8 @@ func restoreFixture(t *testing.T, plan string) (roletest.Cluster, *etcdtest.Clus
 	t.Helper()
 	c, h := newInventory(t, password), newMachine()
 	c.Registry = append(c.Registry,
-		runner.Registry{{Name: "etcd", Group: "etcd", New: etcd.New, Reads: []string{"pki"}}, {Name: "patroni", Group: "postgres", New: patroni.New, Reads: []string{"cluster", "pki", "postgres"}}}...)
+		runner.Registry{{Name: "etcd", Group: "etcd", New: etcd.New, Reads: []string{"pki"}}, {Name: "patroni", Group: "postgres", New: patroni.New, Extend: attach.Patroni,
+			Reads: []string{"cluster", "pki", "postgres"}}}...)
 	c.Hosts[0].Groups = []string{"etcd", "postgres"}
 	c.Given = map[string]string{"latest": "true"}
 	store := etcdtest.New(api.Member{ID: 1, Name: "db1", PeerURLs: []string{"https://10.0.0.11:2380"}})

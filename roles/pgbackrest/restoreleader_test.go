@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/roles/etcd/api"
-	"github.com/pgrun/pgrun/roles/internal/procedure/clone"
-	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
+	"github.com/pgrun/pgrun/roles/internal/state/clonestate"
+	"github.com/pgrun/pgrun/roles/internal/state/restorestate"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -85,12 +85,12 @@ func TestCloneReplicaMovesItsDataOnlyForALeaderOnTheCopy(t *testing.T) {
 			}
 			r.stopServer()
 			began := time.Date(2026, 11, 20, 10, 0, 0, 0, time.UTC)
-			state := clone.State{Host: "db1", From: "shop", Target: "all that was archived", Began: began, System: system}
+			state := clonestate.State{Host: "db1", From: "shop", Target: "all that was archived", Began: began, System: system}
 			if err := state.Open(t.Context(), r.Host, o); err != nil {
 				t.Fatal(err)
 			}
 			target, steps := r.cluster.Target(t, "db2", "patroni", r.Host, false)
-			err := r.cluster.Action(t, "db2", "patroni", clone.Follow).Do(t.Context(), target)
+			err := r.cluster.Action(t, "db2", "patroni", clonestate.Follow).Do(t.Context(), target)
 			if (err == nil) != isMoved {
 				t.Errorf("the copy has the system %s: %v\n%s", system, err, steps)
 			}

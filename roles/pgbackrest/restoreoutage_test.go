@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/roles/internal/procedure/clone"
+	"github.com/pgrun/pgrun/roles/internal/state/clonestate"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
@@ -55,11 +55,11 @@ func TestResumedClonePlansItsOutage(t *testing.T) {
 		makeLeader(h, time.Hour)
 		h.Put("/etc/patroni/config.yml", "scope: orders\nnamespace: /service\n")
 		store.Put("/service/orders/config", `{"synchronous_mode_strict":`+strict+`}`, 0)
-		state := clone.State{Host: "db1", From: "shop", Target: "all that was archived", Began: time.Now()}
+		state := clonestate.State{Host: "db1", From: "shop", Target: "all that was archived", Began: time.Now()}
 		if err := state.Open(t.Context(), h, c.Observer(t, "db1", "patroni", h)); err != nil {
 			t.Fatal(err)
 		}
-		if got := planOutage(t, c, h, "patroni", clone.Plan); got != want {
+		if got := planOutage(t, c, h, "patroni", clonestate.Plan); got != want {
 			t.Errorf("strict mode %s: the outage is %s, want %s", strict, got, want)
 		}
 	}

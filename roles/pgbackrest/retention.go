@@ -8,7 +8,7 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/backups/options"
-	"github.com/pgrun/pgrun/roles/internal/procedure/backupexpire"
+	"github.com/pgrun/pgrun/roles/internal/backups/retention"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -22,7 +22,7 @@ func (r *Role) keepRetention(ctx context.Context, o *runner.Observer) (*Role, er
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	former, isLonger := backupexpire.FindLongerRetention(string(present), r.renderConfig(o.View, sizing{}))
+	former, isLonger := retention.FindLongerRetention(string(present), r.renderConfig(o.View, sizing{}))
 	if !isLonger {
 		return r, nil
 	}

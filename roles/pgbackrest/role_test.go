@@ -9,6 +9,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/internal/procedure/attach"
 	"github.com/pgrun/pgrun/roles/pgbackrest"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -35,7 +36,7 @@ func newInventory(t *testing.T, section string) roletest.Cluster {
 		Registry: runner.Registry{
 			{Name: "cluster", New: cluster.New},
 			{Name: "pki", New: pki.New},
-			{Name: "pgbackrest", New: pgbackrest.New, Reads: []string{"cluster", "pki", "postgres"}},
+			{Name: "pgbackrest", New: pgbackrest.New, Extend: attach.PgBackRest, Reads: []string{"cluster", "pki", "postgres"}},
 			{Name: "postgres", Group: "postgres", New: postgres.New, Reads: []string{"cluster"}},
 		},
 		Hosts: []roletest.Host{host("db1", "10.0.0.11", "postgres"), host("db2", "10.0.0.12", "postgres")},

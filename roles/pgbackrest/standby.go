@@ -11,8 +11,8 @@ import (
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
-	"github.com/pgrun/pgrun/roles/internal/procedure/region/regionstate"
 	"github.com/pgrun/pgrun/roles/internal/program"
+	"github.com/pgrun/pgrun/roles/internal/state/regionstate"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -167,16 +167,6 @@ func (r *Role) archiveAfterFailover(ctx context.Context, t *runner.Target) error
 		return nil
 	}
 	return withLocales(r.ensureArchive)(ctx, t)
-}
-
-// unlessStandby wraps an action so that it refuses a standby cluster.
-func unlessStandby(do actionFunc) actionFunc {
-	return func(ctx context.Context, t *runner.Target) error {
-		if err := rest.RefuseStandby(ctx, t.Observer); err != nil {
-			return err
-		}
-		return do(ctx, t)
-	}
 }
 
 // onlyPrimary wraps an action so that it skips a standby cluster.

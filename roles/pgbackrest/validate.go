@@ -7,7 +7,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/procedure/backupexpire"
+	"github.com/pgrun/pgrun/roles/internal/backups/retention"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -61,7 +61,7 @@ func (r *Role) validateRetention(v *runner.View) {
 	if r.KeepDays < 1 {
 		v.Problem("keep_days", "%d would keep no backup; use 1 or more", r.KeepDays)
 	}
-	if r.KeepFull < 0 || r.KeepFull > backupexpire.MaxCount {
+	if r.KeepFull < 0 || r.KeepFull > retention.MaxCount {
 		v.Problem("keep_full", "%d is not a number of full backups; use 1 or more", r.KeepFull)
 	}
 }

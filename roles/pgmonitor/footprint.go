@@ -3,7 +3,7 @@ package pgmonitor
 import (
 	"context"
 
-	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart"
+	"github.com/pgrun/pgrun/roles/internal/footprint"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -12,13 +12,13 @@ import (
 func (r *Role) Footprints(_ context.Context, o *runner.Observer, _ runner.Claims) ([]runner.Footprint, error) {
 	var list []runner.Footprint
 	for _, e := range r.neededExporters(o.View) {
-		list = append(list, stopstart.Service(runner.StageSchedule, []string{e.unitName(o.View)}, e.files...))
+		list = append(list, footprint.Service(runner.StageSchedule, []string{e.unitName(o.View)}, e.files...))
 	}
 	list = append(list, runner.Footprint{Files: []string{webPath(o.View), TextFilesOf(o.View)}})
 	if o.Host.Guest() {
 		return append(list, runner.Footprint{Files: []string{unitDir + nodeExporter + o.Suffix() + ".service"}}), nil
 	}
-	list = append(list, stopstart.Timer(databasesUnit, configDir+"/databases.sh", configDir+"/databases.sql"),
+	list = append(list, footprint.Timer(databasesUnit, configDir+"/databases.sh", configDir+"/databases.sql"),
 		runner.Footprint{
 			Stage: runner.StageMachine, Units: []string{kernelUnit},
 			Files: []string{configDir + "/kernel.sh", unitDir + kernelUnit},
@@ -33,8 +33,8 @@ func (r *Role) Footprints(_ context.Context, o *runner.Observer, _ runner.Claims
 		}), nil
 	}
 	return append(list,
-		stopstart.Service(runner.StageSchedule, []string{prometheus}, prometheusPath, pgrunDir),
-		stopstart.Service(runner.StageSchedule, []string{alertmanager}, alertmanagerPath),
-		stopstart.Service(runner.StageSchedule, []string{grafanaUnit}),
+		footprint.Service(runner.StageSchedule, []string{prometheus}, prometheusPath, pgrunDir),
+		footprint.Service(runner.StageSchedule, []string{alertmanager}, alertmanagerPath),
+		footprint.Service(runner.StageSchedule, []string{grafanaUnit}),
 	), nil
 }

@@ -3,7 +3,7 @@ package pki
 import (
 	"context"
 
-	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart"
+	"github.com/pgrun/pgrun/roles/internal/footprint"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -20,6 +20,6 @@ func (r *Role) Footprints(ctx context.Context, o *runner.Observer, _ runner.Clai
 			Next("correct pki.ca_certificate, or the host's address, in the inventory").
 			Next("or, if it is this cluster's host and the CA was lost, remove that file")
 	}
-	files, err := stopstart.ListPrefixed(ctx, o, string(dir), "")
+	files, err := footprint.ListPrefixed(ctx, o, string(dir), "")
 	return []runner.Footprint{{Files: files}}, err
 }

@@ -27,7 +27,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/guard/groups"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/procedure/removenode/removevars"
+	"github.com/pgrun/pgrun/roles/internal/removevars"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -15,7 +15,7 @@ func Catalog(registry runner.Registry) playbooks.Catalog {
 	var catalog playbooks.Catalog
 	for _, entry := range registry {
 		role := playbooks.CatalogRole{Name: entry.Name, Group: entry.Group}
-		if actor, ok := entry.New().(runner.Actor); ok {
+		if actor, ok := entry.Extended(entry.New()).(runner.Actor); ok {
 			for _, a := range actor.Actions() {
 				known := playbooks.CatalogAction{Name: a.Name, OneByOne: a.OneByOne}
 				for _, p := range a.Takes {

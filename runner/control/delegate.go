@@ -256,9 +256,10 @@ func (r *run) consultHosts(hosts []string, action string) (answers []*consult.An
 	for _, host := range hosts {
 		m := r.plan.fleet.byName[host]
 		for _, entry := range r.options.Registry {
-			if _, has := runner.ActionOf(m.roles[entry.Name], action); !has || !entry.On(m.peer) ||
+			role := r.plan.fleet.extendedRole(m, entry.Name)
+			if _, has := runner.ActionOf(role, action); !has || !entry.On(m.peer) ||
 				!r.plan.isInKnownGroup(host) ||
-				!runner.WantsAction(m.roles[entry.Name], action, r.plan.fleet.roleView(m, entry.Name)) {
+				!runner.WantsAction(role, action, r.plan.fleet.roleView(m, entry.Name)) {
 				continue
 			}
 			answer := &consult.Answer{Host: host, Facts: map[string]string{}}

@@ -243,7 +243,7 @@ func (p *Plan) statusPlan(ctx context.Context, ended diagnosis.Run) *Plan {
 	s := p.newReadOnlyPlan()
 	s.within = p
 	for _, entry := range p.options.Registry {
-		if action, _ := runner.ActionOf(entry.New(), runner.ActionStatus); action.Show == nil {
+		if action, _ := runner.ActionOf(entry.Extended(entry.New()), runner.ActionStatus); action.Show == nil {
 			continue
 		}
 		planned := PlannedPlay{Play: playbooks.Play{

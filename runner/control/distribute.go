@@ -90,8 +90,8 @@ func (p *Plan) addLocalhost() {
 func (p *Plan) prunePlay(planned PlannedPlay) PlannedPlay {
 	wants := func(host string, entry playbooks.RoleEntry) bool {
 		m := p.fleet.byName[host]
-		role, known := m.roles[entry.Role]
-		return !known || runner.WantsAction(role, entry.Action, p.fleet.roleView(m, entry.Role))
+		role := p.fleet.extendedRole(m, entry.Role)
+		return role == nil || runner.WantsAction(role, entry.Action, p.fleet.roleView(m, entry.Role))
 	}
 	planned.Play.Roles = slices.DeleteFunc(slices.Clone(planned.Play.Roles), func(entry playbooks.RoleEntry) bool {
 		return p.isOptional(entry) &&

@@ -242,6 +242,12 @@ func clusterValue(host *inventory.Host, key string) string {
 	return ""
 }
 
+// extendedRole returns what acts for a host's section, or nil if the host lacks the role.
+func (f *fleet) extendedRole(m *member, role string) runner.Role {
+	entry, _ := f.registry.Find(role)
+	return entry.Extended(m.roles[role])
+}
+
 // roleView returns the View for one role of a host.
 func (f *fleet) roleView(m *member, role string) *runner.View {
 	report := func(key, message string, warning bool) {

@@ -190,8 +190,8 @@ func (p *Plan) validateShared(role, action string, hosts []string) {
 		}
 		var missing []string
 		for _, m := range p.fleet.members {
-			if s.root(m.cluster) == set && !slices.Contains(hosts, m.host.Name) && runner.WantsAction(m.roles[role], action,
-				p.fleet.roleView(m, role)) {
+			if s.root(m.cluster) == set && !slices.Contains(hosts, m.host.Name) &&
+				runner.WantsAction(p.fleet.extendedRole(m, role), action, p.fleet.roleView(m, role)) {
 				missing = append(missing, m.host.Name)
 			}
 		}

@@ -279,7 +279,7 @@ func (p *Plan) killableRoles(host string) []string {
 	var list []string
 	for _, role := range p.rolesOf[host] {
 		entry, _ := p.options.Registry.Find(role)
-		if _, can := runner.ActionOf(entry.New(), runner.ActionStrike); can && !slices.Contains(list, role) {
+		if _, can := runner.ActionOf(entry.Extended(entry.New()), runner.ActionStrike); can && !slices.Contains(list, role) {
 			list = append(list, role)
 		}
 	}

@@ -126,7 +126,7 @@ func findAction(registry runner.Registry, entry playbooks.RoleEntry) (runner.Act
 	if !ok {
 		return runner.Action{}, false
 	}
-	return runner.ActionOf(found.New(), entry.Action)
+	return runner.ActionOf(found.Extended(found.New()), entry.Action)
 }
 
 func (r *run) runPart(ctx context.Context, play playbooks.Play, p playPart, hosts []string) {

@@ -41,7 +41,7 @@ func (p *Plan) findRebooter(role string) runner.Rebooter {
 	if !known {
 		return nil
 	}
-	rebooter, _ := entry.New().(runner.Rebooter)
+	rebooter, _ := entry.Extended(entry.New()).(runner.Rebooter)
 	return rebooter
 }
 
@@ -65,10 +65,11 @@ func (p *Plan) addEvacuators() {
 	for _, host := range p.listRebootable() {
 		m := p.fleet.byName[host]
 		for _, entry := range p.options.Registry {
-			_, evacuates := m.roles[entry.Name].(runner.Evacuator)
-			idle, checks := runner.ActionOf(m.roles[entry.Name], runner.ActionIdle)
+			role := p.fleet.extendedRole(m, entry.Name)
+			_, evacuates := role.(runner.Evacuator)
+			idle, checks := runner.ActionOf(role, runner.ActionIdle)
 			if (evacuates || checks) && entry.On(m.peer) &&
-				runner.WantsAction(m.roles[entry.Name], idle.Name, p.fleet.roleView(m, entry.Name)) {
+				runner.WantsAction(role, idle.Name, p.fleet.roleView(m, entry.Name)) {
 				p.rolesOf[host] = append(p.rolesOf[host], entry.Name)
 			}
 		}
@@ -213,7 +214,8 @@ func (r *run) runPhase(ctx context.Context, play playbooks.Play, hosts []string,
 	var first atomic.Pointer[error]
 	r.forEach(r.activeLinks(hosts), func(l *link) {
 		for _, entry := range r.options.Registry {
-			if _, has := runner.ActionOf(entry.New(), action); !has || !slices.Contains(r.plan.rolesOf[l.host], entry.Name) {
+			if _, has := runner.ActionOf(entry.Extended(entry.New()), action); !has ||
+				!slices.Contains(r.plan.rolesOf[l.host], entry.Name) {
 				continue
 			}
 			turn := wire.Action{Role: entry.Name, Name: action}
@@ -234,7 +236,7 @@ func (r *run) followReboot(ctx context.Context, play playbooks.Play, host, role 
 	r.forEach(r.activeLinks(append([]string{host}, guests...)), (*link).shutdown)
 	rebooted := wire.Action{Role: role, Name: runner.ActionRebooted}
 	l, err := r.awaitBoot(runner.Event{Host: host, Play: play.Name, Role: role, Action: rebooted.Name},
-		r.plan.fleet.byName[host].roles[role].(runner.Rebooter).MaxDowntime(),
+		r.plan.fleet.extendedRole(r.plan.fleet.byName[host], role).(runner.Rebooter).MaxDowntime(),
 		"look at its console; once it is up, run the same command again, which reboots no host twice",
 		func(ctx context.Context) (*link, error) { return r.openRebooted(ctx, host, rebooted) })
 	if err != nil {

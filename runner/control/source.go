@@ -68,7 +68,7 @@ func (p *Plan) tunnelsFor(host string, entry playbooks.RoleEntry) []runner.Tunne
 		return nil
 	}
 	m := p.fleet.byName[host]
-	if reader, is := m.roles[entry.Role].(runner.SourceReader); is {
+	if reader, is := p.fleet.extendedRole(m, entry.Role).(runner.SourceReader); is {
 		return reader.Tunnels(p.fleet.roleView(m, entry.Role))
 	}
 	return nil
@@ -219,7 +219,7 @@ func (p *Plan) findImportingRole(host string) (runner.Entry, bool) {
 	m := p.fleet.byName[host]
 	for entry, hosts := range p.roleEntries() {
 		role, _ := p.options.Registry.Find(entry.Role)
-		_, keepsSlots := runner.ActionOf(m.roles[entry.Role], consult.SourceSlots)
+		_, keepsSlots := runner.ActionOf(role.Extended(m.roles[entry.Role]), consult.SourceSlots)
 		if keepsSlots && strings.HasPrefix(entry.Action, "import-") && slices.Contains(hosts, host) && role.On(m.peer) {
 			return role, true
 		}

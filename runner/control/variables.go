@@ -190,7 +190,7 @@ func (p *Plan) validateActions() {
 		}
 		for _, host := range hosts {
 			m := p.fleet.byName[host]
-			own, _ := runner.ActionOf(m.roles[entry.Role], entry.Action)
+			own, _ := runner.ActionOf(p.fleet.extendedRole(m, entry.Role), entry.Action)
 			own.Needs(p.fleet.roleView(m, entry.Role))
 		}
 	}

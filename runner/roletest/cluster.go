@@ -156,17 +156,23 @@ func (c Cluster) newSigner(t testing.TB, host string) func(context.Context, runn
 func (c Cluster) Apply(t testing.TB, host, role string, h modules.Host, check bool) (*Steps, error) {
 	t.Helper()
 	target, steps := c.Target(t, host, role, h, check)
-	return steps, c.Role(t, host, role).Apply(t.Context(), target)
+	return steps, c.extendedRole(t, host, role).Apply(t.Context(), target)
 }
 
 // Action returns an action of a host's role.
 func (c Cluster) Action(t testing.TB, host, role, action string) runner.Action {
 	t.Helper()
-	found, ok := runner.ActionOf(c.Role(t, host, role), action)
+	found, ok := runner.ActionOf(c.extendedRole(t, host, role), action)
 	if !ok {
 		t.Fatalf("role %s has no action %q", role, action)
 	}
 	return found
+}
+
+func (c Cluster) extendedRole(t testing.TB, host, role string) runner.Role {
+	t.Helper()
+	entry, _ := c.Registry.Find(role) // Role reports a missing one
+	return entry.Extended(c.Role(t, host, role))
 }
 
 func (c Cluster) clusterName() string {

@@ -34,14 +34,15 @@ type session struct {
 	tasks        *run.Runner                 // nil until the first task
 	statusChecks map[actionName]*statusCheck // status checks that were started in advance
 
-	peers  []runner.Peer
-	setup  *wire.Setup
-	roles  map[string]runner.Role
-	facts  runner.Facts
-	lock   *hostLock
-	watch  *lockWatch // a check has it in place of the lock
-	suffix string     // set for a guest, which has its own lock
-	began  time.Time
+	peers    []runner.Peer
+	setup    *wire.Setup
+	sections map[string]runner.Role // what roles read of each other
+	roles    map[string]runner.Role // what acts for each section; see runner.Entry.Extend
+	facts    runner.Facts
+	lock     *hostLock
+	watch    *lockWatch // a check has it in place of the lock
+	suffix   string     // set for a guest, which has its own lock
+	began    time.Time
 
 	firstChange sync.Once
 	// bundle is for roles. Tasks install from the host's own sources, as with Ansible.
@@ -172,7 +173,7 @@ func (s *session) runAndReply(ctx context.Context, work func() wire.Reply) {
 
 // applySetup decodes the sections and takes the host's lock.
 func (s *session) applySetup(ctx context.Context, setup *wire.Setup) error {
-	s.roles = map[string]runner.Role{}
+	s.sections = map[string]runner.Role{}
 	for name, text := range setup.Sections {
 		entry, ok := s.worker.Registry.Find(name)
 		if !ok {
@@ -185,16 +186,21 @@ func (s *session) applySetup(ctx context.Context, setup *wire.Setup) error {
 			}
 		}
 		s.engine.Mask.Add(config.SecretsIn(role)...)
-		s.roles[name] = role
+		s.sections[name] = role
 	}
 	s.engine.Settings = engine.SecretSettings{Names: setup.SecretSettings, MayHoldSecret: revision.SettingMayHoldSecret}
-	runner.Adapt(s.roles)
+	runner.Adapt(s.sections)
 	s.suffix = runner.NewView(setup.Cluster, s.findPeer(setup.Host), nil, nil, nil).Suffix()
 	if err := s.lockHost(ctx, setup); err != nil {
 		return err
 	}
 	s.setup, s.facts = setup, s.worker.Facts()
 	s.inheritDefaults(ctx)
+	s.roles = map[string]runner.Role{}
+	for name, section := range s.sections {
+		entry, _ := s.worker.Registry.Find(name)
+		s.roles[name] = entry.Extended(section)
+	}
 	s.bundle = s.newBundleClient()
 	if setup.Check {
 		s.engine.Preview = modules.NewPreview(s.worker.Host)
@@ -204,13 +210,13 @@ func (s *session) applySetup(ctx context.Context, setup *wire.Setup) error {
 
 // inheritDefaults lets a running cluster keep what the inventory leaves open.
 func (s *session) inheritDefaults(ctx context.Context) {
-	for name, role := range s.roles {
+	for name, role := range s.sections {
 		inheritor, ok := role.(runner.Inheritor)
 		if !ok || s.worker.Host == nil {
 			continue
 		}
 		var isFormer bool
-		if s.roles[name], isFormer = inheritor.Inherit(ctx, s.worker.Host, s.roleView(name)); isFormer {
+		if s.sections[name], isFormer = inheritor.Inherit(ctx, s.worker.Host, s.roleView(name)); isFormer {
 			s.peers = lists.Map(s.peers, runner.Peer.AsBefore)
 		}
 	}
@@ -290,7 +296,8 @@ func (s *session) newObserver(name string) *runner.Observer {
 }
 
 func (s *session) roleView(name string) *runner.View {
-	v := s.worker.Registry.View(name, s.setup.Cluster, s.findPeer(s.setup.Host), runner.NewPeers(s.peers), s.roles, nil)
+	v := s.worker.Registry.View(name, s.setup.Cluster, s.findPeer(s.setup.Host), runner.NewPeers(s.peers), s.sections,
+		nil)
 	v.Watch = s.setup.Watch
 	return v
 }

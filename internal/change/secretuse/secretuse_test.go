@@ -79,7 +79,7 @@ func newAnalysis(t *testing.T) analysis {
 	t.Helper()
 	a := analysis{loadGraph(t), map[types.Object]string{}, map[string][]runner.Step{}}
 	for _, entry := range roles.Registry() {
-		a.addSecrets(a.findType(entry), entry.Name, nil)
+		a.addSecrets(a.findType(entry.New()), entry.Name, nil)
 	}
 	for _, name := range playbooks.BuiltIns() {
 		book := playbooks.Load(name, &config.Files{}, &config.Problems{})
@@ -92,8 +92,8 @@ func newAnalysis(t *testing.T) analysis {
 	return a
 }
 
-func (a analysis) findType(entry runner.Entry) types.Type {
-	role := reflect.TypeOf(entry.New()).Elem()
+func (a analysis) findType(of runner.Role) types.Type {
+	role := reflect.Indirect(reflect.ValueOf(of)).Type()
 	return types.NewPointer(a.packages[role.PkgPath()].Scope().Lookup(role.Name()).Type())
 }
 
@@ -120,7 +120,7 @@ func (a analysis) findUsed(steps []runner.Step) map[string]string {
 	used := map[string]string{}
 	for _, entry := range roles.Registry() {
 		readable := append(secretuse.Keys{entry.Name}, entry.Reads...)
-		for method := range types.NewMethodSet(a.findType(entry)).Methods() {
+		for method := range types.NewMethodSet(a.findType(entry.Extended(entry.New()))).Methods() {
 			var actions []string
 			if method.Obj().Name() == "Actions" {
 				actions = a.listActions(entry, steps)
@@ -143,7 +143,7 @@ func (a analysis) findUsed(steps []runner.Step) map[string]string {
 func (a analysis) listActions(entry runner.Entry, steps []runner.Step) (names []string) {
 	inAnyPlaybook := slices.Concat(slices.Collect(maps.Values(a.steps))...)
 	takesPart := slices.ContainsFunc(steps, func(s runner.Step) bool { return s.Role == entry.Name })
-	actor, _ := entry.New().(runner.Actor)
+	actor, _ := entry.Extended(entry.New()).(runner.Actor)
 	for _, action := range actor.Actions() {
 		step := runner.Step{Role: entry.Name, Action: action.Name}
 		isImplied := takesPart && !slices.Contains(inAnyPlaybook, step) && action.Name != consult.SourceSlots
@@ -161,7 +161,7 @@ func isCalled(method types.Object, steps []runner.Step) bool {
 		switch method.Name() {
 		case "Validate", "ValidateSecrets", "Logins", "Claims", "Publish": // on the controller, also without secrets
 			return false
-		case "Objects": // only roles call it, and the graph has those calls
+		case "Objects", "Seam": // only roles and procedures call them, and the graph has those calls
 			return false
 		case "Apply", "Installation", "CostRules":
 			return s.Action == ""
@@ -169,7 +169,7 @@ func isCalled(method types.Object, steps []runner.Step) bool {
 			return s.Action == "" || roles.Registry().Scope(s.Role, runner.Action{Name: s.Action})&runner.MaySign != 0
 		case "Evacuation":
 			entry, _ := roles.Registry().Find(s.Role)
-			rebooter, is := entry.New().(runner.Rebooter)
+			rebooter, is := entry.Extended(entry.New()).(runner.Rebooter)
 			return is && rebooter.CanReboot(s.Action)
 		}
 		return true

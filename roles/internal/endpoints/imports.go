@@ -8,10 +8,10 @@ import (
 	hostcmd "github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/procedure/imports/importstate"
-	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart"
+	"github.com/pgrun/pgrun/roles/internal/footprint"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/published"
+	"github.com/pgrun/pgrun/roles/internal/state/importstate"
 	"github.com/pgrun/pgrun/roles/internal/tools"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
@@ -46,7 +46,7 @@ WantedBy=multi-user.target
 
 // ImportFootprint returns what ImportAction installs. It keeps running in a stopped cluster, which so starts closed.
 func ImportFootprint() runner.Footprint {
-	f := stopstart.Timer(importUnit, unitDir+rulesUnit, importPoolerPath, importSavedPath, importSettingsPath)
+	f := footprint.Timer(importUnit, unitDir+rulesUnit, importPoolerPath, importSavedPath, importSettingsPath)
 	f.Proof, f.Stage, f.Units = importSettingsPath, runner.StageMachine, append([]string{rulesUnit}, f.Units...)
 	return f
 }

@@ -3,17 +3,12 @@ package procedure
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/journal"
-	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -64,41 +59,4 @@ func IsJournalWriter(t *runner.Target) bool {
 	gone := t.Unreached(members)
 	first := slices.IndexFunc(members, func(p runner.Peer) bool { return !slices.Contains(gone, p.Name) })
 	return first >= 0 && members[first].Name == t.Host.Name
-}
-
-// Checkpoint runs CHECKPOINT to shorten the following shutdown, during which clients wait.
-func Checkpoint(server postgres.Server) modules.Module {
-	return Step("checkpoint", modules.Verb("run").Of("a checkpoint"), func(ctx context.Context, h modules.Host) error {
-		script := server.Script(ctx, h, "postgres", "CHECKPOINT;", nil).Command()
-		script.Deadline = gauge.Deadline
-		progress := pggauge.NewServer(server.Bin, server.Data)
-		read := func(ctx context.Context) (gauge.Reading, error) { return progress.ReadCheckpoint(ctx, h) }
-		err := gauge.Watch(ctx, gauge.Standstill, read, func(ctx context.Context) error {
-			_, err := h.Exec(ctx, script)
-			return err
-		})
-		return pggauge.AddCause(err, func() string { return progress.ExplainStandstill(ctx, h) })
-	})
-}
-
-// Decode returns the state of the named procedure, or nil if that procedure is not in progress.
-func Decode[State any](j *runner.Journal, name string) (*State, error) {
-	if j == nil || j.Procedure != name {
-		return nil, nil
-	}
-	state := new(State)
-	if err := json.Unmarshal(j.Data, state); err != nil {
-		return nil, fmt.Errorf("cannot decode the procedure state of %s in etcd: %w", name, err)
-	}
-	return state, nil
-}
-
-// Write stores a procedure's state in etcd. It refuses if the stored state has changed since it was read.
-func Write[State any](ctx context.Context, h modules.Host, v *runner.View, j *runner.Journal, state State) error {
-	data, err := json.Marshal(state)
-	if err != nil {
-		return err
-	}
-	j.Data = data
-	return journal.Write(ctx, h, v, j)
 }

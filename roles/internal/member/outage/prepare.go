@@ -12,7 +12,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/handover"
-	"github.com/pgrun/pgrun/roles/internal/procedure"
+	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -157,7 +157,7 @@ func (out *Outage) PrepareRestart(ctx context.Context, t *runner.Target) error {
 // Gauge: what the checkpointer has written.
 func Checkpoint(t *runner.Target, last *time.Duration) modules.Module {
 	apply := func(ctx context.Context, h modules.Host) error {
-		once, err := procedure.Checkpoint(member.Server(t.View)).Check(ctx, h)
+		once, err := patronikit.Checkpoint(member.Server(t.View)).Check(ctx, h)
 		if err != nil {
 			return err
 		}

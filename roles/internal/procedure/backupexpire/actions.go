@@ -16,25 +16,18 @@ import (
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/journal"
 	"github.com/pgrun/pgrun/roles/internal/backups/options"
+	"github.com/pgrun/pgrun/roles/internal/backups/retention"
 	"github.com/pgrun/pgrun/roles/internal/deletion"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
-	"github.com/pgrun/pgrun/roles/internal/procedure/imports/importstate"
+	"github.com/pgrun/pgrun/roles/internal/state/importstate"
 	"github.com/pgrun/pgrun/roles/internal/status/backupstatus"
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Repository is a location for backups.
-type Repository struct {
-	Number int
-	Name   string // its backup host, "s3" or "folder"
-	Title  string
-	Dir    string // "" for S3
-}
-
 // Host describes a host's part in the backups.
 type Host struct {
-	Repositories []Repository // those that this host backs up to, always or as the leader
-	Units        []string     // the services that take backups or test them
+	Repositories []retention.Repository // those that this host backs up to, always or as the leader
+	Units        []string               // the services that take backups or test them
 }
 
 // Variables returns the variables of backup-expire.yml. listNames returns the names of a cluster's repositories.
@@ -109,7 +102,8 @@ func (h Host) Expire(ctx context.Context, t *runner.Target) error {
 		case r.label != "":
 			t.Warn("%s has no backup %s, so nothing is deleted there", p.Title, r.label)
 		default:
-			t.Report(fmt.Sprintf("nothing to delete in %s; full backups: %d", p.Title, len(filterBackups(p.kept, isFull))), 0)
+			t.Report(fmt.Sprintf("nothing to delete in %s; full backups: %d", p.Title,
+				len(retention.FilterBackups(p.kept, retention.IsFull))), 0)
 		}
 	}
 	return nil
@@ -122,7 +116,7 @@ func parseRequest(given map[string]string) request {
 
 // makePlans returns a plan for each repository in which this host deletes.
 func (h Host) makePlans(ctx context.Context, t *runner.Target, r request) (plans []plan, _ error) {
-	chosen := slices.DeleteFunc(slices.Clone(h.Repositories), func(p Repository) bool {
+	chosen := slices.DeleteFunc(slices.Clone(h.Repositories), func(p retention.Repository) bool {
 		return r.repository != "" && r.repository != p.Name
 	})
 	if len(chosen) == 0 {
@@ -171,7 +165,7 @@ func isResponsible(ctx context.Context, o *runner.Observer) (bool, error) {
 	return false, nil
 }
 
-func readRepositories(ctx context.Context, o *runner.Observer, chosen []Repository) (repo.Stanza, error) {
+func readRepositories(ctx context.Context, o *runner.Observer, chosen []retention.Repository) (repo.Stanza, error) {
 	has, err := repo.Read(ctx, o, repo.Of(o.View))
 	if err != nil {
 		return has, err
@@ -186,11 +180,11 @@ func readRepositories(ctx context.Context, o *runner.Observer, chosen []Reposito
 }
 
 // refuseRequest lists the full backups for an operator who has not said what to delete.
-func refuseRequest(has repo.Stanza, chosen []Repository) error {
+func refuseRequest(has repo.Stanza, chosen []retention.Repository) error {
 	var lists []string
 	for _, p := range chosen {
 		all, sets := listBackups(has, p.Number), []string{}
-		for _, full := range filterBackups(all, isFull) {
+		for _, full := range retention.FilterBackups(all, retention.IsFull) {
 			var size int64
 			set := request{label: full.Label}.selectBackups(all).deleted
 			for _, b := range set {
@@ -286,7 +280,7 @@ func isDiskFull(err error) bool {
 
 // verify compares the repository with the plan. A backup may have been added meanwhile.
 func (p plan) verify(ctx context.Context, o *runner.Observer) error {
-	has, err := readRepositories(ctx, o, []Repository{p.Repository})
+	has, err := readRepositories(ctx, o, []retention.Repository{p.Repository})
 	if err != nil {
 		return err
 	}

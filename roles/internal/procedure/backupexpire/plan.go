@@ -14,12 +14,13 @@ import (
 	"github.com/pgrun/pgrun/internal/pg/walindex"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/backups/retention"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // plan is what a request does to one repository.
 type plan struct {
-	Repository
+	retention.Repository
 	selection
 	client        repo.Client
 	has           repo.Stanza
@@ -27,7 +28,9 @@ type plan struct {
 }
 
 // newPlan refuses to delete the last full backup, or any backup that the newest moments need.
-func newPlan(ctx context.Context, o *runner.Observer, has repo.Stanza, of Repository, r request) (p plan, err error) {
+func newPlan(ctx context.Context, o *runner.Observer, has repo.Stanza, of retention.Repository,
+	r request,
+) (p plan, err error) {
 	p = plan{Repository: of, selection: r.selectBackups(listBackups(has, of.Number)), client: repo.Of(o.View), has: has}
 	if len(p.deleted) == 0 {
 		return p, nil
@@ -132,7 +135,7 @@ func (p plan) warnOfLosses(t *runner.Target) {
 // findDamageRisk returns a refusal if only damaged backups would stay in place of a sound one, or else nil.
 func (p plan) findDamageRisk() *advice.Problem {
 	isSound := func(b repo.Backup) bool { return !b.Error }
-	sound := filterBackups(p.deleted, isSound)
+	sound := retention.FilterBackups(p.deleted, isSound)
 	if len(sound) == 0 || slices.ContainsFunc(p.kept, isSound) {
 		return nil
 	}
@@ -230,7 +233,7 @@ func describeLabels(backups []repo.Backup) string {
 	var parts []string
 	for len(backups) > 0 {
 		first, count := backups[0].Label, 1
-		for count < len(backups) && !isFull(backups[count]) {
+		for count < len(backups) && !retention.IsFull(backups[count]) {
 			count++
 		}
 		if count > 1 {

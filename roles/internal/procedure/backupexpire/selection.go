@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
+	"github.com/pgrun/pgrun/roles/internal/backups/retention"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -26,11 +27,8 @@ func validateLabel(_ *runner.View, label string) error {
 	return nil
 }
 
-// MaxCount is the highest retention that pgBackRest accepts.
-const MaxCount = 9999999
-
 func validateCount(_ *runner.View, text string) error {
-	if count, err := strconv.Atoi(text); err != nil || count < 1 || count > MaxCount {
+	if count, err := strconv.Atoi(text); err != nil || count < 1 || count > retention.MaxCount {
 		return fmt.Errorf("%q is not a number of full backups: use 1 or more, since the last one is never deleted", text)
 	}
 	return nil
@@ -38,12 +36,6 @@ func validateCount(_ *runner.View, text string) error {
 
 // selection divides the backups of one repository. Both lists begin with the oldest.
 type selection struct{ deleted, kept []repo.Backup }
-
-func isFull(b repo.Backup) bool { return b.Type == "full" }
-
-func filterBackups(all []repo.Backup, matches func(repo.Backup) bool) []repo.Backup {
-	return slices.DeleteFunc(slices.Clone(all), func(b repo.Backup) bool { return !matches(b) })
-}
 
 func listLabels(backups []repo.Backup) (labels []string) {
 	for _, b := range backups {
@@ -54,7 +46,7 @@ func listLabels(backups []repo.Backup) (labels []string) {
 
 // listBackups returns the backups of a repository in pgBackRest's order, which is that of their labels.
 func listBackups(has repo.Stanza, number int) []repo.Backup {
-	all := filterBackups(has.Backups, func(b repo.Backup) bool { return b.Database.Repository == number })
+	all := retention.FilterBackups(has.Backups, func(b repo.Backup) bool { return b.Database.Repository == number })
 	slices.SortFunc(all, func(a, b repo.Backup) int { return strings.Compare(a.Label, b.Label) })
 	return all
 }
@@ -64,7 +56,7 @@ func (r request) selectBackups(all []repo.Backup) (s selection) {
 	doomed := map[string]bool{}
 	if r.label != "" {
 		doomed[r.label] = true
-	} else if full := filterBackups(all, isFull); len(full) > r.keepFull {
+	} else if full := retention.FilterBackups(all, retention.IsFull); len(full) > r.keepFull {
 		for _, b := range full[:len(full)-r.keepFull] {
 			doomed[b.Label] = true
 		}
@@ -82,7 +74,8 @@ func (r request) selectBackups(all []repo.Backup) (s selection) {
 // findLastFull returns the label of the repository's last full backup if it is selected, or "". A backup from before a
 // major upgrade is no substitute for it.
 func (s selection) findLastFull() string {
-	deleted, kept := filterBackups(s.deleted, isFull), filterBackups(s.kept, isFull)
+	deleted, kept := retention.FilterBackups(s.deleted, retention.IsFull),
+		retention.FilterBackups(s.kept, retention.IsFull)
 	if len(deleted) == 0 {
 		return ""
 	}
@@ -98,7 +91,8 @@ func (s selection) findLastFull() string {
 // renderOptions returns the options of `pgbackrest expire`. They override the configured retention, which could delete
 // more than the plan says, and which keeps all WAL if it is in days and not yet met.
 func (r request) renderOptions(number int, s selection) []string {
-	prefix, count := fmt.Sprintf("--repo%d-retention-", number), strconv.Itoa(len(filterBackups(s.kept, isFull)))
+	prefix, count := fmt.Sprintf("--repo%d-retention-", number),
+		strconv.Itoa(len(retention.FilterBackups(s.kept, retention.IsFull)))
 	options := []string{
 		fmt.Sprintf("--reset-repo%d-retention-diff", number), fmt.Sprint("--repo=", number), prefix + "archive=" + count,
 	}

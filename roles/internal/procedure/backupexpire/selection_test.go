@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
+	"github.com/pgrun/pgrun/roles/internal/backups/retention"
 )
 
 // parseBackups returns a backup for each of F, D and I, whose label is its position from 1. After a |, they are of
@@ -95,7 +96,7 @@ func TestLossesOfFormerData(t *testing.T) {
 	for r, want := range map[request]string{
 		{keepFull: 1}: from + "its end", {keepFull: 2}: from + "1970-01-01T00:00:03Z", {label: "2"}: "", {label: "3"}: "",
 	} {
-		p := plan{Repository: Repository{Number: 1}, has: has, selection: r.selectBackups(has.Backups)}
+		p := plan{Repository: retention.Repository{Number: 1}, has: has, selection: r.selectBackups(has.Backups)}
 		if got := strings.Join(p.listLosses(), "; "); got != want {
 			t.Errorf("%+v: %q, want %q", r, got, want)
 		}

@@ -13,8 +13,9 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/roles/internal/procedure/imports/importstate"
+	"github.com/pgrun/pgrun/roles/internal/procedure/attach"
 	"github.com/pgrun/pgrun/roles/internal/program"
+	"github.com/pgrun/pgrun/roles/internal/state/importstate"
 	"github.com/pgrun/pgrun/roles/patroni"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -127,7 +128,7 @@ const closed importstate.Phase = "closed"
 
 func runSteps(t *testing.T, target *runner.Target, steps []runner.Step) error {
 	actions := map[string]runner.Action{}
-	for _, action := range runner.Section[*patroni.Role](target.View).Actions() {
+	for _, action := range attach.Patroni(runner.Section[*patroni.Role](target.View)).(runner.Actor).Actions() {
 		actions[action.Name] = action
 	}
 	for _, step := range steps {

@@ -19,7 +19,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
-	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/upgradestate"
+	"github.com/pgrun/pgrun/roles/internal/state/upgradestate"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -87,7 +87,7 @@ func (j *job) prepareLeader(ctx context.Context) error {
 		return err
 	}
 	return j.Ensure(ctx, procedure.Do("run initdb for the new version", initdb), j.kitFor(j.old).SetPause(true),
-		j.kitFor(j.old).UntilPaused(), procedure.Checkpoint(j.old.Server()))
+		j.kitFor(j.old).UntilPaused(), patronikit.Checkpoint(j.old.Server()))
 }
 
 // detachReplica stops Patroni on a replica, to prevent a failover.
@@ -96,7 +96,7 @@ func (j *job) detachReplica(ctx context.Context) error {
 		return nil
 	}
 	return j.Ensure(ctx, procedure.Do("back up the configuration", j.backUpConfig),
-		procedure.Checkpoint(j.old.Server()),
+		patronikit.Checkpoint(j.old.Server()),
 		patronikit.StopPatroni(j.old))
 }
 

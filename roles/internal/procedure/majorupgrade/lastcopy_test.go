@@ -3,7 +3,7 @@ package majorupgrade_test
 import (
 	"testing"
 
-	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/upgradestate"
+	"github.com/pgrun/pgrun/roles/internal/state/upgradestate"
 )
 
 // runUntil runs the actions of an upgrade from its start up to the given one, and returns the run for further actions.

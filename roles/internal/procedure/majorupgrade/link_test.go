@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/upgradestate"
+	"github.com/pgrun/pgrun/roles/internal/state/upgradestate"
 )
 
 const (

@@ -10,7 +10,8 @@ import (
 	"github.com/pgrun/pgrun/roles/etcd"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/api/etcdtest"
-	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/upgradestate"
+	"github.com/pgrun/pgrun/roles/internal/procedure/attach"
+	"github.com/pgrun/pgrun/roles/internal/state/upgradestate"
 	"github.com/pgrun/pgrun/roles/patroni"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -28,7 +29,8 @@ func newInterrupted(
 		{Name: "cluster", New: cluster.New}, {Name: "pki", New: pki.New},
 		{Name: "etcd", Group: "etcd", New: etcd.New, Reads: []string{"pki"}},
 		{Name: "postgres", Group: "postgres", New: func() runner.Role { return postgres.New() }, Reads: []string{"cluster"}},
-		{Name: "patroni", Group: "postgres", New: patroni.New, Reads: []string{"cluster", "pki", "postgres"}},
+		{Name: "patroni", Group: "postgres", New: patroni.New, Extend: attach.Patroni,
+			Reads: []string{"cluster", "pki", "postgres"}},
 	}}
 	sections := map[string]string{"cluster": "postgres_version: 17"}
 	c.Hosts = []roletest.Host{

@@ -15,10 +15,10 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/reindex"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/batch"
+	"github.com/pgrun/pgrun/roles/internal/indexcheck"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
-	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/batch"
-	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/indexcheck"
 	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/searchpath"
 	"github.com/pgrun/pgrun/roles/postgres"
 )

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/roles/internal/procedure/census"
-	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/upgradestate"
+	"github.com/pgrun/pgrun/roles/internal/census"
+	"github.com/pgrun/pgrun/roles/internal/state/upgradestate"
 )
 
 // failOnce fails the first program on the host whose command line or script contains all the phrases.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/guard/override"
-	"github.com/pgrun/pgrun/roles/internal/procedure/reboot/updates"
+	"github.com/pgrun/pgrun/roles/internal/updates"
 	"github.com/pgrun/pgrun/runner"
 )
 

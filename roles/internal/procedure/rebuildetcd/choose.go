@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/pg/wal"
-	"github.com/pgrun/pgrun/roles/internal/procedure/rebuildetcd/rebuildstate"
+	"github.com/pgrun/pgrun/roles/internal/state/rebuildstate"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -14,12 +14,12 @@ import (
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/host/postmaster"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/etcd/lostquorum"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
-	"github.com/pgrun/pgrun/roles/internal/procedure/rebuildetcd/rebuildstate"
-	"github.com/pgrun/pgrun/roles/internal/procedure/recoverquorum"
+	"github.com/pgrun/pgrun/roles/internal/state/rebuildstate"
 	"github.com/pgrun/pgrun/roles/internal/status/observe"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -90,7 +90,7 @@ func (b Rebuild) check(ctx context.Context, t *runner.Target) error {
 			Because("every member must be stopped before etcd is replaced").Next("run %s", rebuildstate.Command(without...))
 	}
 	now, _ := modules.Now(t.Reader) // check mode's reader does not retry a slow service
-	etcd := recoverquorum.Etcd(t.Observer, now.Get)
+	etcd := lostquorum.Etcd(t.Observer, now.Get)
 	if rebuildstate.IsIntact(ctx, etcd, t.View, b.Prefix(t.View)) {
 		return runner.Refusing("etcd has a quorum and knows the cluster %s, so it needs no rebuild", t.Cluster).
 			Next("to repair single members of etcd, or to find another cause, run `pgrun status`")
@@ -98,7 +98,7 @@ func (b Rebuild) check(ctx context.Context, t *runner.Target) error {
 	if err := rebuildstate.RefuseUnreached(t.Observer, without); err != nil {
 		return err
 	}
-	if open := recoverquorum.ListOpenPorts(ctx, t, recoverquorum.Unreached(t.Observer)); len(open) > 0 {
+	if open := lostquorum.ListOpenPorts(ctx, t, lostquorum.Unreached(t.Observer)); len(open) > 0 {
 		return runner.Refusing("a missing member still responds: %s", open[0]).
 			Because("it may become a second primary").Next("power that host off, or make it reachable by SSH").
 			Next("run %s", rebuildstate.Command(without...))
@@ -195,7 +195,7 @@ type Show = func(context.Context, *runner.Observer) (runner.Status, error)
 func (b Rebuild) WithStatus(memberStatus Show) Show {
 	return func(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
 		if isBlocked, _ := rebuildstate.IsBlocked(ctx, o); !isBlocked ||
-			rebuildstate.IsIntact(ctx, recoverquorum.Etcd(o, o.Get), o.View, b.Prefix(o.View)) {
+			rebuildstate.IsIntact(ctx, lostquorum.Etcd(o, o.Get), o.View, b.Prefix(o.View)) {
 			return memberStatus(ctx, o)
 		}
 		status.AddFindings(observe.FromError(runner.Finding{

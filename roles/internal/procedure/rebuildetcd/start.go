@@ -13,13 +13,13 @@ import (
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/etcd/lostquorum"
 	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/member/fence"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
-	"github.com/pgrun/pgrun/roles/internal/procedure/rebuildetcd/rebuildstate"
-	"github.com/pgrun/pgrun/roles/internal/procedure/recoverquorum"
-	"github.com/pgrun/pgrun/roles/internal/procedure/region"
+	"github.com/pgrun/pgrun/roles/internal/state/rebuildstate"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -52,7 +52,7 @@ func deletePrefix(ctx context.Context, etcd api.Client, prefix string) error {
 
 // hasUsableData reports whether this member has data that may be started. That of a fenced cluster is superseded.
 func hasUsableData(ctx context.Context, t *runner.Target, i postgres.Installation) (bool, error) {
-	if err := region.RefuseFenced(ctx, t); err != nil {
+	if err := fence.Refuse(ctx, t); err != nil {
 		if runner.IsRefused(err) {
 			return false, nil
 		}
@@ -79,7 +79,7 @@ func (b Rebuild) publishPosition(ctx context.Context, t *runner.Target) error {
 		if err != nil && !slices.Contains(b.Run.without, t.Host.Name) {
 			return refuseUnreadable(t, b.Run.without, err.Error())
 		}
-		return putJSON(ctx, recoverquorum.Etcd(t.Observer, h.Send), positionKey(t.View, own.Host), own)
+		return putJSON(ctx, lostquorum.Etcd(t.Observer, h.Send), positionKey(t.View, own.Host), own)
 	}
 	return t.Ensure(ctx, modules.Always("end of this member's WAL", modules.Change{
 		Label: modules.Verb("record").Of("the end of this member's WAL in etcd"), Summary: "for the choice of the leader",
@@ -89,8 +89,8 @@ func (b Rebuild) publishPosition(ctx context.Context, t *runner.Target) error {
 
 // readPositions returns the positions of the members in the run, in the order of the inventory.
 func readPositions(ctx context.Context, t *runner.Target) (positions []position, _ error) {
-	for _, p := range recoverquorum.Reached(t.Observer, "postgres") {
-		kv, _, err := recoverquorum.Etcd(t.Observer, t.Get).Get(ctx, []byte(positionKey(t.View, p.Name)))
+	for _, p := range lostquorum.Reached(t.Observer, "postgres") {
+		kv, _, err := lostquorum.Etcd(t.Observer, t.Get).Get(ctx, []byte(positionKey(t.View, p.Name)))
 		if err != nil {
 			return nil, err
 		}
@@ -135,7 +135,7 @@ func (b Rebuild) startLeader(ctx context.Context, t *runner.Target) error {
 	withData := slices.DeleteFunc(positions, func(p position) bool { return p.System == "" })
 	t.Report(fmt.Sprintf("%s is the leader, since it had the newest WAL: %s", chosen.Host, describe(withData)), 0)
 	return t.Ensure(ctx, procedure.SaveState("the state of the rebuild", func(ctx context.Context, h modules.Host) error {
-		return putJSON(ctx, recoverquorum.Etcd(t.Observer, h.Send), rebuildstate.ProgressKey(t.View),
+		return putJSON(ctx, lostquorum.Etcd(t.Observer, h.Send), rebuildstate.ProgressKey(t.View),
 			rebuildstate.Progress{Leader: chosen.Host, HasStarted: true})
 	}))
 }
@@ -151,21 +151,21 @@ func (b Rebuild) awaitOwnLeadership(ctx context.Context, t *runner.Target, i pos
 // resumeLeader starts the member that an earlier run has made the leader, and waits for a leader. That may be another
 // member by now, if the replicas have started.
 func (b Rebuild) resumeLeader(ctx context.Context, t *runner.Target) error {
-	progress, err := rebuildstate.ReadProgress(ctx, recoverquorum.Etcd(t.Observer, t.Get), t.View)
+	progress, err := rebuildstate.ReadProgress(ctx, lostquorum.Etcd(t.Observer, t.Get), t.View)
 	if err != nil {
 		return err
 	}
 	if progress.Leader != t.Host.Name {
 		return nil
 	}
-	kit := patronikit.For(t).Among(recoverquorum.Reached(t.Observer, "postgres")...)
+	kit := patronikit.For(t).Among(lostquorum.Reached(t.Observer, "postgres")...)
 	return t.Ensure(ctx, setBlock(false), conf.Service(), kit.UntilLeader("there is a leader", patronikit.HoldsLock))
 }
 
 // seedEtcd replaces Patroni's keys with those that the leader needs for its start. Without "initialize", Patroni would
 // refuse to run a replica, and a member without data would bootstrap an empty cluster.
 func (b Rebuild) seedEtcd(ctx context.Context, h modules.Host, t *runner.Target, data string, chosen position) error {
-	etcd, prefix := recoverquorum.Etcd(t.Observer, h.Send), b.Prefix(t.View)
+	etcd, prefix := lostquorum.Etcd(t.Observer, h.Send), b.Prefix(t.View)
 	cached, err := h.ReadFile(ctx, data+settingsCache, 0)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -220,7 +220,7 @@ func (b Rebuild) startReplica(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	progress, err := rebuildstate.ReadProgress(ctx, recoverquorum.Etcd(t.Observer, t.Get), t.View)
+	progress, err := rebuildstate.ReadProgress(ctx, lostquorum.Etcd(t.Observer, t.Get), t.View)
 	if err != nil {
 		return err
 	}
@@ -254,7 +254,7 @@ func (b Rebuild) startReplica(ctx context.Context, t *runner.Target) error {
 func (b Rebuild) finish(ctx context.Context, t *runner.Target) error {
 	if procedure.IsJournalWriter(t) {
 		err := t.Ensure(ctx, procedure.SaveState("the state of the rebuild", func(ctx context.Context, h modules.Host) error {
-			return deletePrefix(ctx, recoverquorum.Etcd(t.Observer, h.Send), rebuildstate.ProgressKey(t.View))
+			return deletePrefix(ctx, lostquorum.Etcd(t.Observer, h.Send), rebuildstate.ProgressKey(t.View))
 		}))
 		if err != nil {
 			return err

@@ -6,7 +6,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/procedure/census"
+	"github.com/pgrun/pgrun/roles/internal/census"
+	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -43,15 +44,16 @@ func (g Region) recordSource(ctx context.Context, t *runner.Target, renew bool) 
 		return nil
 	}
 	var taken *census.Census
-	err = g.inspectSource(ctx, t, "census of "+partnerName(t.View), func(a *adoption, ctx context.Context) error {
-		all, err := a.takeCensus(ctx)
-		if err != nil {
-			a.Warn("the slots and unlogged tables of %s are not known: %v", partnerName(t.View), err)
-			return nil // the source may be starting or stopping; the switchover checks the age of the last census
-		}
-		taken, g.Run.plainClients = unreplicatedPart(all), a.findPlainClients(ctx)
-		return nil
-	})
+	err = g.InspectSource(ctx, t, "census of "+standbykit.PartnerName(t.View),
+		func(a *standbykit.Inspection, ctx context.Context) error {
+			all, err := a.TakeCensus(ctx)
+			if err != nil {
+				a.Warn("the slots and unlogged tables of %s are not known: %v", standbykit.PartnerName(t.View), err)
+				return nil // the source may be starting or stopping; the switchover checks the age of the last census
+			}
+			taken, g.Run.plainClients = unreplicatedPart(all), a.FindPlainClients(ctx)
+			return nil
+		})
 	if err != nil {
 		return err
 	}

@@ -15,9 +15,10 @@ import (
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/etcd"
 	"github.com/pgrun/pgrun/roles/etcd/api/etcdtest"
+	"github.com/pgrun/pgrun/roles/internal/census"
+	"github.com/pgrun/pgrun/roles/internal/census/censustest"
 	"github.com/pgrun/pgrun/roles/internal/member"
-	"github.com/pgrun/pgrun/roles/internal/procedure/census"
-	"github.com/pgrun/pgrun/roles/internal/procedure/census/censustest"
+	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -50,12 +51,12 @@ type adopter struct {
 	sorting  sorting  // of the database app
 	decoded  []string // subscriptions that write to published tables
 	cronRuns bool
-	replay   replayStatus
+	replay   standbykit.Replay
 
 	running  bool // whether the source is running
 	source   census.Census
-	server   foreignServer
-	plain    plainClients
+	server   standbykit.ForeignServer
+	plain    standbykit.PlainClients
 	locales  map[string]string
 	denied   string   // a database of the source that rejects connections
 	executed []string // the databases that were reindexed
@@ -79,8 +80,10 @@ func newAdopter(t *testing.T) *adopter {
 	a := &adopter{
 		Host: fake.New(), etcd: etcdtest.New(etcdtest.Three("db1", "db2", "db3")...), leader: "db1", running: true,
 		own: plainCensus(), source: plainCensus(), given: map[string]string{"to": "shop", "checkpoint": "0/3000028"},
-		replay: replayStatus{Received: 0x30000A0, Replayed: 0x30000A0}, locales: map[string]string{"en_US.UTF-8": "2.41"},
-		region: Region{Member: member.Member{Namespace: "/service"}, ReplicationPassword: config.NewSecret(`a:b\c`)},
+		replay: standbykit.Replay{Received: 0x30000A0, Replayed: 0x30000A0}, locales: map[string]string{"en_US.UTF-8": "2.41"},
+		region: Region{Follower: standbykit.Follower{
+			Member: member.Member{Namespace: "/service"}, ReplicationPassword: config.NewSecret(`a:b\c`),
+		}},
 	}
 	a.region.Run = &Run{}
 	const server = `{"major": 17, "build": "PostgreSQL 17.2 on x86_64-pc-linux-gnu", "superuser": true, "slot": "reserved",
@@ -144,16 +147,16 @@ func (a *adopter) runPsql(c modules.Command) (string, error) {
 }
 
 func (a *adopter) psqlOnSource(c modules.Command) (string, error) {
-	if connectsTo(c, a.denied) || a.Content(passfile) != `*:*:*:replicator:a\:b\\c`+"\n" {
+	if connectsTo(c, a.denied) || a.Content(standbykit.Passfile) != `*:*:*:replicator:a\:b\\c`+"\n" {
 		return "", fake.Exit(2, "psql: error: no pg_hba.conf entry")
 	}
 	if output, is := censustest.Answer(&a.source, c); is {
 		return output, nil
 	}
-	if strings.Contains(string(c.Stdin), readLibcLocales) {
+	if strings.Contains(string(c.Stdin), standbykit.ReadLibcLocales) {
 		return inJSON(a.locales)
 	}
-	if strings.Contains(string(c.Stdin), readPlainClients) {
+	if strings.Contains(string(c.Stdin), standbykit.ReadPlainClients) {
 		return inJSON(a.plain)
 	}
 	return inJSON(a.server)

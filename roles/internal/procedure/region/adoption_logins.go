@@ -1,48 +1,15 @@
 package region
 
 import (
-	"context"
-	"encoding/json"
 	"slices"
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/internal/logins"
-	"github.com/pgrun/pgrun/roles/internal/procedure/census"
-	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
-
-// plainClients are the source's clients without TLS. They are not stored with its census: sessions come and go, so
-// every run would rewrite the file.
-type plainClients struct {
-	Roles    []string `json:"roles"`
-	IsHidden bool     `json:"hidden"` // the replication role sees only its own sessions
-}
-
-const readPlainClients = `SELECT pg_catalog.json_build_object(
-'hidden', NOT pg_catalog.pg_has_role('pg_read_all_stats', 'USAGE'),
-'roles', (SELECT pg_catalog.json_agg(DISTINCT usename) FROM pg_catalog.pg_stat_activity a
-  JOIN pg_catalog.pg_stat_ssl s ON s.pid OPERATOR(pg_catalog.=) a.pid
-  WHERE NOT ssl AND client_addr IS NOT NULL AND datid IS NOT NULL AND usename OPERATOR(pg_catalog.<>) current_user));
-`
-
-// findPlainClients returns none if this cluster admits clients without TLS.
-func (a *adoption) findPlainClients(ctx context.Context) (clients plainClients) {
-	if runner.Section[*pki.Role](a.View).HostRule() != "hostssl" {
-		return clients
-	}
-	text, err := a.querySource(ctx, "target_session_attrs=primary", modules.Script{Text: readPlainClients})
-	if err == nil {
-		err = json.Unmarshal(text, &clients)
-	}
-	if err != nil {
-		a.Warn("it is not known which clients of %s use no TLS: %v", partnerName(a.View), err)
-	}
-	return clients
-}
 
 // announceLockout needs no consent: the role may be unused, and the client may use TLS once a server offers it.
 func (r *adoptionReview) announceLockout(format string, args ...any) {

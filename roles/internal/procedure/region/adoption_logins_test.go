@@ -4,7 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/roles/internal/procedure/census"
+	"github.com/pgrun/pgrun/roles/internal/census"
+	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 )
 
 func TestRolesWithoutAPasswordAreNamedAndNeedNoConsent(t *testing.T) {
@@ -51,7 +52,7 @@ func TestClientsWithoutTLSAreNamed(t *testing.T) {
 	}
 	a.pki = "ca_certificate: x, members: false, required: true"
 	withMD5(a)
-	for want, clients := range map[string]plainClients{
+	for want, clients := range map[string]standbykit.PlainClients{
 		"without TLS: shop. ": a.plain, "GRANT pg_read_all_stats TO replicator;": {IsHidden: true},
 	} {
 		a.plain = clients

@@ -12,8 +12,9 @@ import (
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/internal/member"
-	"github.com/pgrun/pgrun/roles/internal/procedure/census"
+	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -55,7 +56,7 @@ func (r *adoptionReview) addBlocker(format string, args ...any) {
 // of the source's objects, and refuses a host that could not serve the databases. It also warns about anything that
 // will block the switchover, and about data that the switchover will lose.
 func (g Region) CheckAdoption(ctx context.Context, t *runner.Target) error {
-	if _, is := Foreign(t.View); !is {
+	if _, is := standbykit.Foreign(t.View); !is {
 		return nil
 	}
 	adopting, err := g.Adopting(ctx, t)
@@ -101,7 +102,7 @@ func (j *job) checkAdoptionReady(ctx context.Context) error {
 	if plan == nil {
 		return nil
 	}
-	j.Plan(0, "is promoted when it has replayed all WAL of %s", partnerName(j.View))
+	j.Plan(0, "is promoted when it has replayed all WAL of %s", standbykit.PartnerName(j.View))
 	j.planLastReplay(ctx)
 	plan.Announce(j.Target)
 	return wouldChange(ctx, j.Target)
@@ -181,7 +182,7 @@ func (r *adoptionReview) refuseProblems(problems []advice.Text) error {
 	if len(problems) == 0 {
 		return nil
 	}
-	return runner.Refusing("%s cannot take over from %s yet", r.Cluster, partnerName(r.View)).
+	return runner.Refusing("%s cannot take over from %s yet", r.Cluster, standbykit.PartnerName(r.View)).
 		Because("pgrun found these problems").Advise(problems...)
 }
 

@@ -7,17 +7,14 @@ import (
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
+	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/roles/internal/pgtext"
-	"github.com/pgrun/pgrun/roles/internal/procedure/census"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
-
-const sortingAdvice = "its indexes on text could give wrong results. Use hosts with the source's operating system, " +
-	"or set cluster.standby_reindex: true, which rebuilds the indexes before clients can connect"
 
 // withStale selects the collations in use whose recorded version differs from this host's, and the indexes that depend
 // on them. musl records no version. OID 100 is the database's default collation, which has no rows in pg_depend.
@@ -83,8 +80,6 @@ type sorting struct {
 	Subscriptions []string `json:"subscriptions"` // enabled subscriptions that write to those indexes
 }
 
-func mayReindex(v *runner.View) bool { return runner.Section[*cluster.Role](v).StandbyReindex }
-
 func sortingOf(ctx context.Context, r modules.Reader, v *runner.View, database string) (s sorting, err error) {
 	err = member.Server(v).Query(ctx, r, database, readSorting, nil, &s)
 	return s, err
@@ -100,9 +95,9 @@ func (r *adoptionReview) reviewSorting(ctx context.Context, database string) err
 	if len(s.Stale) == 0 {
 		return nil
 	}
-	if !mayReindex(r.View) {
+	if !standbykit.MayReindex(r.View) {
 		r.unfit = append(r.unfit, advice.Format("the database %s sorts differently here, because of the collations %s: %s",
-			database, census.List(s.Stale), sortingAdvice).String())
+			database, census.List(s.Stale), standbykit.SortingAdvice).String())
 		return nil
 	}
 	if s.Indexes > 0 {
@@ -122,7 +117,7 @@ func (r *adoptionReview) reviewSorting(ctx context.Context, database string) err
 
 // reindexAll rebuilds the indexes that sort differently here. It runs after the promotion, while clients are blocked.
 func (j *job) reindexAll(ctx context.Context) error {
-	if !mayReindex(j.View) {
+	if !standbykit.MayReindex(j.View) {
 		return nil
 	}
 	own, err := j.takeCensus(ctx, j)

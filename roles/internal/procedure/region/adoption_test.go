@@ -7,8 +7,9 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules/fake"
+	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/internal/member"
-	"github.com/pgrun/pgrun/roles/internal/procedure/census"
+	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -46,9 +47,9 @@ func TestSourceIsCheckedBeforeTheCopy(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			a := newAdopter(t)
 			c.arrange(a)
-			_, err := a.runStep(t, func(j *job, ctx context.Context) error { return j.region.checkForeign(ctx, j.Target) })
+			_, err := a.runStep(t, func(j *job, ctx context.Context) error { return j.region.CheckForeign(ctx, j.Target) })
 			wantRefusal(t, err, c.want...)
-			if a.Content(passfile) != "" {
+			if a.Content(standbykit.Passfile) != "" {
 				t.Error("the password is left on the host")
 			}
 		})

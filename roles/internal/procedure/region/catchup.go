@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/handover"
 	"github.com/pgrun/pgrun/roles/internal/member/outage"
+	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -22,33 +23,33 @@ const (
 	usualOutage, usualWork = 10 * time.Second, 2 * time.Second
 
 	catchUpStep = "the standby cluster has caught up"
-	lagAdvice   = "look for a slow link, a write-heavy job, or a long query on the standby leader"
 )
 
 // standbyReplay is the WAL of this primary that the other cluster's standby leader has not replayed.
 func standbyReplay(v *runner.View) handover.Backlog {
-	backlog := handover.ReplayBy(partnerName(v), func(ctx context.Context, r modules.Reader) (int64, int64, error) {
-		own, err := rest.Of(v.Host).Node(ctx, r)
-		if !own.Up() { // an interrupted run has stopped it
-			return 0, 0, err
-		}
-		leader, has := rest.OtherSide(ctx, r, v).Find(isRunningLeader)
-		if !has {
-			return 0, 0, fmt.Errorf("no member of %s responds as the standby leader", partnerName(v))
-		}
-		return own.WAL.Location, leader.Node.WAL.Replayed, nil
-	})
-	backlog.Advice = advice.Say(lagAdvice)
+	backlog := handover.ReplayBy(standbykit.PartnerName(v),
+		func(ctx context.Context, r modules.Reader) (int64, int64, error) {
+			own, err := rest.Of(v.Host).Node(ctx, r)
+			if !own.Up() { // an interrupted run has stopped it
+				return 0, 0, err
+			}
+			leader, has := rest.OtherSide(ctx, r, v).Find(isRunningLeader)
+			if !has {
+				return 0, 0, fmt.Errorf("no member of %s responds as the standby leader", standbykit.PartnerName(v))
+			}
+			return own.WAL.Location, leader.Node.WAL.Replayed, nil
+		})
+	backlog.Advice = advice.Say(standbykit.LagAdvice)
 	return backlog
 }
 
 // ownReplay is the WAL of its source that this standby leader knows of, and has not replayed.
 func ownReplay(v *runner.View) handover.Backlog {
 	backlog := handover.ReplayBy(v.Cluster, func(ctx context.Context, r modules.Reader) (int64, int64, error) {
-		replay, err := readReplay(ctx, r, v)
+		replay, err := standbykit.ReadReplay(ctx, r, v)
 		return max(replay.Known, replay.Received), replay.Replayed, err
 	})
-	backlog.Advice = advice.Say(lagAdvice)
+	backlog.Advice = advice.Say(standbykit.LagAdvice)
 	return backlog
 }
 
@@ -111,7 +112,8 @@ func (j *job) planStop(ctx context.Context, writing time.Duration, backlogs []ha
 			j.Plan(0, "waits, while clients still write, for the %s", prediction)
 		}
 	}
-	j.Plan(expected, "stops, and %s becomes the standby of %s; all sessions end", j.Cluster, partnerName(j.View))
+	j.Plan(expected, "stops, and %s becomes the standby of %s; all sessions end", j.Cluster,
+		standbykit.PartnerName(j.View))
 	return nil
 }
 
@@ -129,7 +131,7 @@ func (j *job) awaitForeignCatchUp(ctx context.Context) error {
 	if isLeader, err := j.holdsLock(ctx); !isLeader {
 		return err
 	}
-	if replay, err := readReplay(ctx, j, j.View); !replay.Streams {
+	if replay, err := standbykit.ReadReplay(ctx, j, j.View); !replay.Streams {
 		return err
 	}
 	if !j.Check {
@@ -156,7 +158,7 @@ func (j *job) planLastReplay(ctx context.Context) {
 }
 
 // reportLastWAL reports the replay up to the end of a stopped source's WAL.
-func (s replayStatus) reportLastWAL(ctx context.Context, end int64) {
+func reportLastWAL(ctx context.Context, s standbykit.Replay, end int64) {
 	gauge.Report(ctx, gauge.Reading{
 		What: "replay of the last WAL", Unit: gauge.Bytes, Done: s.Replayed, Total: max(end, s.Replayed), IsBacklog: true,
 	})

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pgrun/pgrun/roles/internal/procedure/region"
+	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
@@ -67,7 +67,7 @@ func TestStatusSaysWhetherAStandbyCatchesUp(t *testing.T) {
 			w.milan.isStalled = isStalled
 			target, _ := w.newTarget("db4")
 			var status runner.Status
-			if err := region.Status(t.Context(), target.Observer, w.member("db4").nodeStatus(), &status); err != nil {
+			if err := standbykit.Status(t.Context(), target.Observer, w.member("db4").nodeStatus(), &status); err != nil {
 				t.Fatal(err)
 			}
 			wantParts(t, strings.Join(roletest.Faults(status), "\n"), want)

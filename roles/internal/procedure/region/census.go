@@ -11,8 +11,9 @@ import (
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/internal/member"
-	"github.com/pgrun/pgrun/roles/internal/procedure/census"
+	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -33,7 +34,7 @@ func (j *job) announceSwitchover(ctx context.Context) error {
 	plan := census.Plan{now.EmptyUnlogged(), now.LoseSlots(j.region.LoseSlots), now.KeepPrepared()}
 	if moved := now.ListSubscriptions(true); len(moved) > 0 {
 		plan = append(plan, census.Change{Text: fmt.Sprintf("these subscriptions resume in %s from where they stop here: %s",
-			partnerName(j.View), census.List(moved))})
+			standbykit.PartnerName(j.View), census.List(moved))})
 	}
 	plan.Announce(j.Target)
 	return errors.Join(j.refuseSlotLoss(now), j.region.LoseUnlogged.RefuseOthers(now, "the switchover"))
@@ -79,10 +80,10 @@ func (j *job) refuseUnannounced(ctx context.Context, h modules.Host) error {
 		}
 	}
 	for _, file := range addedEntries(neededFiles(before), neededFiles(now)) {
-		found = append(found, "no member of "+partnerName(j.View)+" was checked for "+file)
+		found = append(found, "no member of "+standbykit.PartnerName(j.View)+" was checked for "+file)
 	}
 	for _, label := range addedEntries(before.ListSubscriptions(true), now.ListSubscriptions(true)) {
-		found = append(found, "no member of "+partnerName(j.View)+" was checked against the publisher of "+label)
+		found = append(found, "no member of "+standbykit.PartnerName(j.View)+" was checked against the publisher of "+label)
 	}
 	if len(found) == 0 {
 		return nil
@@ -136,11 +137,12 @@ func (j *job) checkPrerequisites(ctx context.Context) error {
 func (j *job) announceSettings(ctx context.Context) error {
 	source := j.PartnerSide.Settings
 	if len(source) == 0 {
-		j.Warn("the settings of %s could not be read, so they are not compared with those of %s", partnerName(j.View),
+		j.Warn("the settings of %s could not be read, so they are not compared with those of %s",
+			standbykit.PartnerName(j.View),
 			j.Cluster)
 		return nil
 	}
-	own, err := readSettings(ctx, j.Observer)
+	own, err := standbykit.ReadSettings(ctx, j.Observer)
 	if err != nil {
 		return fmt.Errorf("cannot read the server's settings: %w", err)
 	}
@@ -151,7 +153,8 @@ func (j *job) announceSettings(ctx context.Context) error {
 		}
 	}
 	if len(differences) > 0 {
-		text := fmt.Sprintf("%s has different settings from %s, so these change: %s", j.Cluster, partnerName(j.View),
+		text := fmt.Sprintf("%s has different settings from %s, so these change: %s", j.Cluster,
+			standbykit.PartnerName(j.View),
 			strings.Join(differences, ", "))
 		census.Plan{{Text: text}}.Announce(j.Target)
 	}
@@ -202,7 +205,7 @@ func (j *job) planFailover(own *census.Census) (plan census.Plan) {
 	add(unlogged, "these unlogged tables are empty afterwards, because the WAL does not contain their rows")
 	add(slots, "these logical slots are recreated, so their clients miss unread changes")
 	add(published, "subscribers of these publications lose their slots, and may have rows that "+j.Cluster+" lacks")
-	add(own.ListSubscriptions(true), "these subscriptions will miss the rows that only "+partnerName(j.View)+
+	add(own.ListSubscriptions(true), "these subscriptions will miss the rows that only "+standbykit.PartnerName(j.View)+
 		" had applied, so compare their tables with the publisher's")
 	return plan
 }

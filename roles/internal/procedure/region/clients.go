@@ -9,11 +9,12 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/member/settings"
+	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
-	"github.com/pgrun/pgrun/roles/internal/procedure/census"
 	"github.com/pgrun/pgrun/roles/internal/slotgap"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -30,12 +31,12 @@ func hbaPath(v *runner.View) string { return member.Paths(v).Data + "/pg_hba.con
 
 // blockClients keeps clients out of the server during a promotion.
 func (j *job) blockClients(ctx context.Context) error {
-	if len(j.region.LogicalSlots) == 0 && !mayReindex(j.View) {
+	if len(j.region.LogicalSlots) == 0 && !standbykit.MayReindex(j.View) {
 		return nil
 	}
 	return j.Ensure(ctx, procedure.Do("block clients", func(ctx context.Context, h modules.Host) error {
 		err := suspendRules(ctx, h, j.View)
-		if mayReindex(j.View) {
+		if standbykit.MayReindex(j.View) {
 			return err // a write to a wrongly sorted index is worse than a longer outage
 		}
 		if err != nil {
@@ -123,7 +124,7 @@ func (j *job) prepareForClients(ctx context.Context) error {
 	}
 	j.region.Run.outcome.isCompared = true
 	j.region.Run.outcome.failure = j.compareOutcome(ctx)
-	if _, is := Foreign(j.View); !is {
+	if _, is := standbykit.Foreign(j.View); !is {
 		return nil // the source created these objects, and they were replicated
 	}
 	return j.region.OwnObjects(ctx, j.Target)

@@ -12,12 +12,14 @@ import (
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/member/fence"
 	"github.com/pgrun/pgrun/roles/internal/member/outage"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
+	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
-	"github.com/pgrun/pgrun/roles/internal/procedure/region/regionstate"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/slotgap"
+	"github.com/pgrun/pgrun/roles/internal/state/regionstate"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -36,11 +38,11 @@ func (g Region) checkFailover(ctx context.Context, t *runner.Target) error {
 		return g.readAction((*job).checkSourceLost)(ctx, t)
 	}
 	// The source's etcd may be lost, so only its members are queried.
-	own := mergeAnswers(t.Cluster, rest.OwnSide(ctx, t, t.View))
+	own := standbykit.MergeAnswers(t.Cluster, rest.OwnSide(ctx, t, t.View))
 	if own.Primary == "" {
 		return nil
 	}
-	own = own.Merge(partner.FromReport(ReportSide(ctx, t.Observer, false))) // Patroni may have lost etcd
+	own = own.Merge(partner.FromReport(standbykit.ReportSide(ctx, t.Observer, false))) // Patroni may have lost etcd
 	other := queryPartner(ctx, t, t.Observer).Merge(partner.FromReport(t.PartnerSide))
 	verdict := partner.Compare(own, other)
 	// Between two running primaries that no failover orders, the operator's choice wins.
@@ -60,42 +62,42 @@ func refuseWriter(source, member, to string) error {
 
 func (j *job) checkSourceLost(ctx context.Context) error {
 	open := j.refuseOpen(regionstate.Switchover, regionstate.Failover)
-	if err := errors.Join(open, CheckFence(ctx, j.Observer)); err != nil {
+	if err := errors.Join(open, fence.Check(ctx, j.Observer)); err != nil {
 		return err
 	}
 	if !j.side.Standby() {
 		return j.checkAlreadyPromoted(ctx)
 	}
 	if writer, writes := rest.OtherSide(ctx, j, j.View).Writer(); writes {
-		return refuseWriter(partnerName(j.View), writer.Name, j.Cluster)
+		return refuseWriter(standbykit.PartnerName(j.View), writer.Name, j.Cluster)
 	}
 	isLeader, _ := j.holdsLock(ctx) // a member that is down is no reason to refuse
 	j.announceFailover(ctx, isLeader)
 	if !isLeader {
 		return j.refuseLeaderless(ctx)
 	}
-	if _, replay := Foreign(j.View); replay {
+	if _, replay := standbykit.Foreign(j.View); replay {
 		if err := j.refuseRunningSource(ctx, j); err != nil {
 			return err
 		}
 	}
-	replay, err := readReplay(ctx, j, j.View)
+	replay, err := standbykit.ReadReplay(ctx, j, j.View)
 	if err != nil {
 		return err
 	}
 	if replay.Streams && replay.Heard { // the source may be alive even though its REST API is unreachable
-		return refuseWriter(partnerName(j.View), "its WAL is still arriving", j.Cluster)
+		return refuseWriter(standbykit.PartnerName(j.View), "its WAL is still arriving", j.Cluster)
 	}
 	warnIfBackupsEnd(j.Target)
-	j.Plan(0, "is promoted: %s", replay.describeLoss(partnerName(j.View)))
+	j.Plan(0, "is promoted: %s", describeLoss(replay, standbykit.PartnerName(j.View)))
 	j.planLastReplay(ctx)
 	return wouldChange(ctx, j.Target)
 }
 
 func (j *job) checkAlreadyPromoted(ctx context.Context) error {
 	if partner.Compare(describeOwn(j.View, j.side), queryPartner(ctx, j, j.Observer)) == partner.Superseded {
-		return runner.Refusing("%s has taken over from %s by a failover", partnerName(j.View), j.Cluster).
-			Next("start %s if it is stopped, and run `pgrun region-rejoin.yml -e consent=%s`", partnerName(j.View),
+		return runner.Refusing("%s has taken over from %s by a failover", standbykit.PartnerName(j.View), j.Cluster).
+			Next("start %s if it is stopped, and run `pgrun region-rejoin.yml -e consent=%s`", standbykit.PartnerName(j.View),
 				j.Cluster).
 			Next("then run region-switchover.yml")
 	}
@@ -111,7 +113,8 @@ func (j *job) refuseLeaderless(ctx context.Context) error {
 	_, hasLeader := rest.OwnSide(ctx, j, j.View).Find(func(t rest.Told) bool { return t.Node.HoldsLock() && t.Node.Up() })
 	switch {
 	case j.side.Own.Stopped != "":
-		j.Plan(0, "accepts writes again: if %s was promoted, what it has written since %s is lost", partnerName(j.View),
+		j.Plan(0, "accepts writes again: if %s was promoted, what it has written since %s is lost",
+			standbykit.PartnerName(j.View),
 			time.UnixMilli(j.side.Own.StoppedMS).UTC().Format(time.RFC3339))
 		return wouldChange(ctx, j.Target)
 	case hasLeader:
@@ -123,12 +126,12 @@ func (j *job) refuseLeaderless(ctx context.Context) error {
 }
 
 // describeLoss describes the data that a promotion loses.
-func (s replayStatus) describeLoss(source string) string {
+func describeLoss(s standbykit.Replay, source string) string {
 	if s.Commit == 0 {
 		return fmt.Sprintf("what %s has written after the WAL position %s is lost", source, formatLSN(s.Received))
 	}
 	return fmt.Sprintf("what %s has committed after %s (%s ago, WAL position %s) may be lost", source,
-		s.lastCommit().Format("2006-01-02 15:04:05.000Z"), time.Since(s.lastCommit()).Round(time.Second),
+		s.LastCommit().Format("2006-01-02 15:04:05.000Z"), time.Since(s.LastCommit()).Round(time.Second),
 		formatLSN(s.Received))
 }
 
@@ -141,7 +144,7 @@ func (g Region) fenceSource(ctx context.Context, t *runner.Target) error {
 	case isTakingOver(t):
 		return g.writeAction((*job).prepareFailover)(ctx, t)
 	}
-	fenced, err := isFenced(ctx, t)
+	fenced, err := fence.IsSet(ctx, t)
 	if err != nil {
 		return err
 	}
@@ -150,7 +153,7 @@ func (g Region) fenceSource(ctx context.Context, t *runner.Target) error {
 	}
 	label := modules.Verb("fence").Of("this member")
 	return t.Ensure(ctx, procedure.Step("fencing", label, func(ctx context.Context, h modules.Host) error {
-		_, err := h.Exec(ctx, modules.Command{Argv: program.ArgvNow(ctx, h, hostcmd.Fence(), fencingPath, "now"),
+		_, err := h.Exec(ctx, modules.Command{Argv: program.ArgvNow(ctx, h, hostcmd.Fence(), fence.Path, "now"),
 			Deadline: 2 * member.Settle})
 		return err
 	}))
@@ -201,9 +204,9 @@ func (j *job) forcePromotion(ctx context.Context) error {
 		promote := func(ctx context.Context, h modules.Host) error {
 			others := rest.OtherSide(ctx, h, j.View)
 			if writer, writes := others.Writer(); writes {
-				return refuseWriter(partnerName(j.View), writer.Name, j.Cluster)
+				return refuseWriter(standbykit.PartnerName(j.View), writer.Name, j.Cluster)
 			}
-			what := j.Cluster + " is taking over from " + partnerName(j.View)
+			what := j.Cluster + " is taking over from " + standbykit.PartnerName(j.View)
 			if err := j.openJournal(ctx, h, regionstate.Failover, regionstate.Force, what); err != nil {
 				return err
 			}
@@ -216,7 +219,7 @@ func (j *job) forcePromotion(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := j.region.awaitWriter(ctx, j.Target, partnerName(j.View)); err != nil {
+	if err := j.region.awaitWriter(ctx, j.Target, standbykit.PartnerName(j.View)); err != nil {
 		return err
 	}
 	if !rest.Of(j.Host).TakesWrites(ctx, j) {
@@ -239,17 +242,17 @@ func (g Region) awaitWriter(ctx context.Context, t *runner.Target, source string
 	if writer != t.Host.Name {
 		return err
 	}
-	replay, err := readReplay(ctx, t, t.View)
+	replay, err := standbykit.ReadReplay(ctx, t, t.View)
 	if err != nil {
 		return err
 	}
-	replay.reportTakeover(t, regionstate.ParseVariables(t.Given).To, source)
+	reportTakeover(t, replay, regionstate.ParseVariables(t.Given).To, source)
 	return nil
 }
 
-func (s replayStatus) reportTakeover(t *runner.Target, successor, source string) {
-	t.Measured(advice.Format("%s has taken over: %s", successor, s.describeLoss(source)),
-		map[string]int64{"last_commit_us": s.lastCommit().UnixMicro(), "wal_position": s.Received})
+func reportTakeover(t *runner.Target, s standbykit.Replay, successor, source string) {
+	t.Measured(advice.Format("%s has taken over: %s", successor, describeLoss(s, source)),
+		map[string]int64{"last_commit_us": s.LastCommit().UnixMicro(), "wal_position": s.Received})
 }
 
 // finishFailover runs on the new primary. It creates the objects that a standby cannot have, and waits for the load

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/roles/internal/procedure/census"
+	"github.com/pgrun/pgrun/roles/internal/census"
 )
 
 const (

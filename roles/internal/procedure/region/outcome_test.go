@@ -5,9 +5,9 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/roles/internal/procedure/census"
-	"github.com/pgrun/pgrun/roles/internal/procedure/census/censustest"
-	"github.com/pgrun/pgrun/roles/internal/procedure/region/regionstate"
+	"github.com/pgrun/pgrun/roles/internal/census"
+	"github.com/pgrun/pgrun/roles/internal/census/censustest"
+	"github.com/pgrun/pgrun/roles/internal/state/regionstate"
 )
 
 const clusterCensus = "'census', 'cluster'"

@@ -7,26 +7,9 @@ import (
 	"github.com/pgrun/pgrun/internal/guard/partner"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/runner"
 )
-
-func describeRecord(record rest.Side) partner.Side {
-	// site.yml names the partner in every record, so one without it could not be read.
-	if record.Own.Partner == "" && !record.Standby() {
-		return partner.Side{}
-	}
-	return partner.Side{HasRecord: true, IsStandby: record.Standby(), Epoch: record.Own.Epoch, Partner: record.Own.Partner}
-}
-
-// mergeAnswers returns what the members of a cluster report of it.
-func mergeAnswers(name string, answers rest.Answers) partner.Side {
-	writer, _ := answers.Writer()
-	side := partner.Side{Name: name, Primary: writer.Name}
-	for _, answer := range answers {
-		side = side.Merge(describeRecord(answer.Side))
-	}
-	return side
-}
 
 // describeOwn returns this cluster's side by the record in etcd, which holds also while its members are stopped.
 func describeOwn(v *runner.View, record rest.Side) partner.Side {
@@ -40,7 +23,7 @@ func describeOwn(v *runner.View, record rest.Side) partner.Side {
 func queryPartner(ctx context.Context, r modules.Reader, o *runner.Observer) partner.Side {
 	seen := partner.FromReport(o.PartnerSide)
 	seen.Primary = "" // that was at the start of the run
-	return mergeAnswers(o.Partner().Name, rest.OtherSide(ctx, r, o.View)).Merge(seen)
+	return standbykit.MergeAnswers(o.Partner().Name, rest.OtherSide(ctx, r, o.View)).Merge(seen)
 }
 
 // RefuseSecondPrimary refuses to start a primary cluster whose partner has taken over, or that no failover sets above a

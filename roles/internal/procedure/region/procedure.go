@@ -13,12 +13,14 @@ import (
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/journal"
+	"github.com/pgrun/pgrun/roles/internal/etcd/lostquorum"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
+	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
-	"github.com/pgrun/pgrun/roles/internal/procedure/imports/importstate"
-	"github.com/pgrun/pgrun/roles/internal/procedure/recoverquorum"
-	"github.com/pgrun/pgrun/roles/internal/procedure/region/regionstate"
+	"github.com/pgrun/pgrun/roles/internal/state/importstate"
+	"github.com/pgrun/pgrun/roles/internal/state/regionstate"
+	"github.com/pgrun/pgrun/roles/internal/state/stored"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -86,7 +88,8 @@ func validName(v *runner.View, name string) error {
 	case v.Partner().Name == "":
 		return fmt.Errorf("%q is not the name of the cluster, which is %s", name, v.Cluster)
 	}
-	return fmt.Errorf("%q is neither %s nor %s", name, min(v.Cluster, partnerName(v)), max(v.Cluster, partnerName(v)))
+	return fmt.Errorf("%q is neither %s nor %s", name, min(v.Cluster, standbykit.PartnerName(v)),
+		max(v.Cluster, standbykit.PartnerName(v)))
 }
 
 func validSide(v *runner.View, name string) error {
@@ -145,7 +148,7 @@ type (
 func (g Region) readAction(do step) action {
 	return func(ctx context.Context, t *runner.Target) (err error) {
 		j := g.newJob(t)
-		if j.side, _, err = g.readSide(ctx, t.Get, t.View); err != nil {
+		if j.side, _, err = g.ReadSide(ctx, t.Get, t.View); err != nil {
 			return err
 		}
 		if j.open, err = journal.Read(ctx, api.Of(t.View, t.Get), t.View); err != nil {
@@ -155,7 +158,7 @@ func (g Region) readAction(do step) action {
 			return err
 		}
 		if j.open != nil {
-			stored, err := procedure.Decode[plan](j.open, j.open.Procedure)
+			stored, err := stored.Decode[plan](j.open, j.open.Procedure)
 			if err != nil {
 				return err
 			}
@@ -189,7 +192,7 @@ func (j *job) kit() patronikit.Kit { return j.region.Kit(j.Target) }
 
 // reachedKit does not query the members that may be lost.
 func (g Region) reachedKit(t *runner.Target) patronikit.Kit {
-	return g.Kit(t).Among(recoverquorum.Reached(t.Observer, "postgres")...)
+	return g.Kit(t).Among(lostquorum.Reached(t.Observer, "postgres")...)
 }
 
 func (j *job) isOpen(name string) bool { return j.open != nil && j.open.Procedure == name }
@@ -220,7 +223,7 @@ func (j *job) openJournal(ctx context.Context, h modules.Host, name, step, what 
 }
 
 func (j *job) writeState(ctx context.Context, h modules.Host) error {
-	return procedure.Write(ctx, h, j.View, j.open, j.plan)
+	return stored.Write(ctx, h, j.View, j.open, j.plan)
 }
 
 // recordFailure stores a failure in the procedure state instead of returning it. A host that returned an error would

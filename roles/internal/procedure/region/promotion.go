@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member/outage"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/member/settings"
+	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 )
 
@@ -42,7 +43,7 @@ func (j *job) promoteStandby(ctx context.Context) error {
 		}
 		if source.Stopped != "" {
 			if err := j.kit().PatchConfig(ctx, h,
-				recordPatch(j.View, settings.Map{"declined": source.Stopped})); err != nil {
+				standbykit.RecordPatch(j.View, settings.Map{"declined": source.Stopped})); err != nil {
 				return err
 			}
 		}
@@ -50,7 +51,7 @@ func (j *job) promoteStandby(ctx context.Context) error {
 	}
 	if j.needsSwitch() {
 		// The step also succeeds if it declines the promotion.
-		name := "promotion, after the last WAL of " + partnerName(j.View)
+		name := "promotion, after the last WAL of " + standbykit.PartnerName(j.View)
 		if err := j.Ensure(ctx, procedure.Step(name, modules.Verb("decide").Of("on the "+name), decide)); err != nil {
 			return err
 		}
@@ -82,7 +83,8 @@ func (j *job) reportSwitchover(ctx context.Context) error {
 // The promotion cannot be undone.
 func (j *job) commitPromotion(ctx context.Context, h modules.Host, epoch int64) error {
 	promoted := settings.Map{"promoted": time.Now().Unix(), "epoch": max(epoch, j.side.Own.Epoch)}
-	patch := settings.Map{standbyKey: nil}.With(partnerSlotPatch(j.View)).With(recordPatch(j.View, promoted))
+	patch := settings.Map{standbykit.StandbyKey: nil}.With(standbykit.PartnerSlotPatch(j.View)).
+		With(standbykit.RecordPatch(j.View, promoted))
 	return j.kit().PatchConfig(ctx, h, patch)
 }
 
@@ -90,7 +92,7 @@ func (j *job) commitPromotion(ctx context.Context, h modules.Host, epoch int64) 
 //
 // Gauge: the WAL that is left to replay.
 func (j *job) awaitLastWAL(ctx context.Context, h modules.Host) (source rest.Region, err error) {
-	if _, replay := Foreign(j.View); replay {
+	if _, replay := standbykit.Foreign(j.View); replay {
 		return source, j.awaitForeignShutdown(ctx, h)
 	}
 	met := func(ctx context.Context, r modules.Reader) (string, error) {
@@ -105,17 +107,17 @@ func (j *job) awaitLastWAL(ctx context.Context, h modules.Host) (source rest.Reg
 		if source.Stopped == j.side.Own.Declined {
 			return "", modules.Hopeless(errors.New("an earlier run did not receive the last WAL in time"))
 		}
-		replay, err := readReplay(ctx, r, j.View)
+		replay, err := standbykit.ReadReplay(ctx, r, j.View)
 		if err != nil {
 			return "", err
 		}
 		if past := replay.Replayed - parsePosition(source.Stopped); past <= 0 || past > maxCheckpointBytes {
-			replay.reportLastWAL(ctx, parsePosition(source.Stopped))
+			reportLastWAL(ctx, replay, parsePosition(source.Stopped))
 			return fmt.Sprintf("the source stopped at %s, but replay is at %s", source.Stopped, formatLSN(replay.Replayed)), nil
 		}
 		return "", nil
 	}
-	lastWAL := "the last WAL of " + partnerName(j.View)
+	lastWAL := "the last WAL of " + standbykit.PartnerName(j.View)
 	err = modules.Wait(ctx, h, modules.Until{Name: lastWAL, For: lastWAL, Met: met, Every: fastPoll,
 		Deadline: replayTimeout, Failed: j.kit().ReportServer().AsFailed()})
 	return source, err
@@ -135,7 +137,7 @@ func formatLSN(position int64) string { return wal.LSN(position).String() }
 // measureOutage reports the time from the source's shutdown until a write has succeeded through every load balancer.
 func (j *job) measureOutage(source rest.Region) modules.Module {
 	return procedure.Do("measure the write outage", func(ctx context.Context, h modules.Host) error {
-		done := fmt.Sprintf("switched over from %s to %s, with all WAL", partnerName(j.View), j.Cluster)
+		done := fmt.Sprintf("switched over from %s to %s, with all WAL", standbykit.PartnerName(j.View), j.Cluster)
 		if source.StoppedMS == 0 { // the operator or an earlier run stopped the source
 			j.Report(done, 0)
 			return nil

@@ -11,11 +11,13 @@ import (
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/footprint"
 	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/member/fence"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
+	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
-	"github.com/pgrun/pgrun/roles/internal/procedure/region/regionstate"
-	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart"
+	"github.com/pgrun/pgrun/roles/internal/state/regionstate"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -51,7 +53,8 @@ func (j *job) checkRejoin(ctx context.Context) error {
 	case !needed:
 		return nil
 	}
-	j.Plan(0, "its data is set aside, and %s is cloned, which needs disk space for a second copy", partnerName(j.View))
+	j.Plan(0, "its data is set aside, and %s is cloned, which needs disk space for a second copy",
+		standbykit.PartnerName(j.View))
 	return wouldChange(ctx, j.Target)
 }
 
@@ -131,11 +134,11 @@ func (j *job) beginRejoin(ctx context.Context) error {
 		return err
 	}
 	return j.Ensure(ctx, j.beginProcedure(regionstate.Rejoin, regionstate.Begin,
-		j.Cluster+" is being made the standby of "+partnerName(j.View)))
+		j.Cluster+" is being made the standby of "+standbykit.PartnerName(j.View)))
 }
 
 func (j *job) renewSlot(ctx context.Context) error {
-	if err := refuseLostSlot(ctx, j.Observer); !runner.IsRefused(err) {
+	if err := standbykit.RefuseLostSlot(ctx, j.Observer); !runner.IsRefused(err) {
 		return nil // a member that is down gets the slot from its leader
 	}
 	const drop = `SELECT pg_catalog.pg_terminate_backend(active_pid, 5000) FROM pg_catalog.pg_replication_slots
@@ -143,9 +146,9 @@ func (j *job) renewSlot(ctx context.Context) error {
 SELECT pg_catalog.pg_drop_replication_slot(:'slot');
 SELECT pg_catalog.pg_create_physical_replication_slot(:'slot', true);
 `
-	name := "recreate the slot for " + partnerName(j.View)
+	name := "recreate the slot for " + standbykit.PartnerName(j.View)
 	return j.Ensure(ctx, procedure.Do(name, func(ctx context.Context, h modules.Host) error {
-		slot := map[string]string{"slot": Slot(j.Partner().Name)}
+		slot := map[string]string{"slot": standbykit.Slot(j.Partner().Name)}
 		_, err := h.Exec(ctx, member.Server(j.View).Script(ctx, h, "postgres", drop, slot).Command())
 		return err
 	}))
@@ -168,7 +171,7 @@ func (j *job) setAside(ctx context.Context) error {
 	}
 	suffix := ".diverged-" + j.plan.Began.UTC().Format("20060102T150405Z")
 	move := func(ctx context.Context, h modules.Host) error {
-		spaces, err := stopstart.ListPrefixed(ctx, h, i.Data+"/pg_tblspc", "")
+		spaces, err := footprint.ListPrefixed(ctx, h, i.Data+"/pg_tblspc", "")
 		if err != nil {
 			return err
 		}
@@ -186,7 +189,7 @@ func (j *job) setAside(ctx context.Context) error {
 			return err
 		}
 	}
-	return j.Ensure(ctx, modules.File{Path: markPath, Absent: true, IsMarker: true})
+	return j.Ensure(ctx, modules.File{Path: fence.MarkPath, Absent: true, IsMarker: true})
 }
 
 // moveLinked renames the target of a symlink in the data directory. It runs as root only if the inventory lists that
@@ -221,7 +224,7 @@ func (j *job) reseedDCS(ctx context.Context) error {
 	}
 	const name = "register a new standby cluster in etcd"
 	return j.Ensure(ctx, procedure.Do(name, func(ctx context.Context, h modules.Host) error {
-		if err := j.region.writeSeedConfig(ctx, h, j.Observer, 0); err != nil {
+		if err := j.region.WriteSeedConfig(ctx, h, j.Observer, 0); err != nil {
 			return err
 		}
 		etcd, prefix := api.Of(j.View, h.Send), j.region.Prefix(j.View)

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pgrun/pgrun/roles/internal/procedure/region/regionstate"
+	"github.com/pgrun/pgrun/roles/internal/state/regionstate"
 )
 
 func TestRejoinOfAStandbyThatOnlyRetriesToStream(t *testing.T) {

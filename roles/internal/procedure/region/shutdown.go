@@ -12,13 +12,14 @@ import (
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // runningSource returns a host of the unmanaged source whose server responds, or "".
 func runningSource(ctx context.Context, r modules.Reader, v *runner.View) (string, error) {
-	s := sourceServers(v)
+	s := standbykit.SourceServers(v)
 	for _, host := range s.Hosts {
 		runs, err := member.Answers(ctx, r, member.Server(v), "--host="+host, "--port="+strconv.Itoa(s.Port))
 		if err != nil {
@@ -56,7 +57,7 @@ func (j *job) checkpointAdvice() advice.Text {
 }
 
 func validCheckpoint(v *runner.View, value string) error {
-	if _, is := Foreign(v); !is {
+	if _, is := standbykit.Foreign(v); !is {
 		return errors.New("is only for a source that pgrun does not manage: omit it")
 	}
 	if _, err := wal.ParseLSN(value); err != nil {
@@ -75,9 +76,10 @@ func (j *job) refuseUnproven(ctx context.Context) error {
 	}
 	given := j.given.Checkpoint
 	if given == "" {
-		return runner.Refusing("the end of the WAL of %s is unknown", partnerName(j.View)).Next("%s", j.checkpointAdvice())
+		return runner.Refusing("the end of the WAL of %s is unknown", standbykit.PartnerName(j.View)).Next("%s",
+			j.checkpointAdvice())
 	}
-	replay, err := readReplay(ctx, j, j.View)
+	replay, err := standbykit.ReadReplay(ctx, j, j.View)
 	if err != nil {
 		return err
 	}
@@ -103,12 +105,12 @@ func (j *job) refuseUnproven(ctx context.Context) error {
 // Gauge: the WAL that is left to replay.
 func (j *job) awaitForeignShutdown(ctx context.Context, h modules.Host) error {
 	met := func(ctx context.Context, r modules.Reader) (string, error) {
-		replay, err := readReplay(ctx, r, j.View)
+		replay, err := standbykit.ReadReplay(ctx, r, j.View)
 		if err != nil {
 			return "", err
 		}
 		if replay.Streams || replay.Replayed < replay.Received {
-			replay.reportLastWAL(ctx, replay.Received)
+			reportLastWAL(ctx, replay, replay.Received)
 			return "replay is in progress", nil
 		}
 		last, err := j.lastRecord(ctx, h, replay.Replayed)
@@ -123,7 +125,7 @@ func (j *job) awaitForeignShutdown(ctx context.Context, h modules.Host) error {
 			formatLSN(replay.Replayed),
 			j.Cluster), nil
 	}
-	lastWAL := "the last WAL of " + partnerName(j.View)
+	lastWAL := "the last WAL of " + standbykit.PartnerName(j.View)
 	err := modules.Wait(ctx, h, modules.Until{Name: lastWAL, For: lastWAL, Met: met,
 		Every:    3 * fastPoll,
 		Deadline: replayTimeout, Failed: j.kit().ReportServer().AsFailed()})

@@ -8,13 +8,14 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/member/fence"
 	"github.com/pgrun/pgrun/roles/internal/member/settings"
-	"github.com/pgrun/pgrun/roles/internal/procedure/region"
+	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/runner"
 )
 
-func bareRegion() region.Region {
-	return region.Region{
+func bareFollower() standbykit.Follower {
+	return standbykit.Follower{
 		Member:    member.Member{Namespace: "/service"},
 		Bootstrap: func(context.Context, *runner.Observer) (settings.Map, error) { return settings.Map{"ttl": 30}, nil },
 	}
@@ -64,7 +65,7 @@ func TestSeed(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
 				c.arrange(w)
 				target, _ := w.newTarget(c.host)
-				err := bareRegion().Seed(t.Context(), target)
+				err := bareFollower().Seed(t.Context(), target)
 				if (err != nil) != (c.err != "") {
 					t.Fatalf("the error is %v, want %q", err, c.err)
 				}
@@ -84,14 +85,14 @@ func TestSiteNeverChangesThePrimaryCluster(t *testing.T) {
 		w.runPlaybook(switchover, "to=milan").wantSuccess()
 		for host, isStandby := range map[string]bool{"db1": true, "db4": false} {
 			target, _ := w.newTarget(host)
-			wanted, err := bareRegion().Settings(t.Context(), target.Observer)
+			wanted, err := bareFollower().Settings(t.Context(), target.Observer)
 			if err != nil {
 				t.Fatal(err)
 			}
 			if (wanted["standby_cluster"] != nil) != isStandby {
 				t.Errorf("%s wants %v", host, wanted)
 			}
-			if err := bareRegion().Refuse(t.Context(), target); err != nil {
+			if err := bareFollower().Refuse(t.Context(), target); err != nil {
 				t.Errorf("%s: %v", host, err)
 			}
 		}
@@ -110,7 +111,7 @@ func TestSiteIsRefused(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			arrange(w)
 			target, _ := w.newTarget("db4")
-			outcome{t: t, err: bareRegion().Refuse(t.Context(), target)}.wantRefused(want)
+			outcome{t: t, err: bareFollower().Refuse(t.Context(), target)}.wantRefused(want)
 		})
 	}
 }
@@ -121,15 +122,15 @@ func TestFencingComesAndGoesWithThePartner(t *testing.T) {
 		m.PutDir("/etc/patroni", modules.Root(0o755))
 		m.SetUnit(modules.Unit{Name: "pgrun-fence.timer", LoadState: "loaded", ActiveState: "inactive"})
 		target, _ := w.newTarget("db1")
-		if err := region.EnsureFencing(t.Context(), target); err != nil {
+		if err := fence.Ensure(t.Context(), target); err != nil {
 			t.Fatal(err)
 		}
 		wantParts(t, m.Content("/etc/patroni/fencing.json"), "10.0.0.4:8008/config", "10.0.0.5:8008/config", m.dataDir())
-		wantParts(t, region.MayLead(target.View, "sh -c 'true'"), "superseded /etc/patroni/fencing.json; test $? -ne 6")
+		wantParts(t, fence.MayLead(target.View, "sh -c 'true'"), "superseded /etc/patroni/fencing.json; test $? -ne 6")
 
 		w.stretchParis()
 		target, _ = w.newTarget("db1")
-		if err := region.EnsureFencing(t.Context(), target); err != nil {
+		if err := fence.Ensure(t.Context(), target); err != nil {
 			t.Fatal(err)
 		}
 		timer, _ := m.Unit(t.Context(), "pgrun-fence.timer")
@@ -143,11 +144,11 @@ func TestTheWaitForTheFirstCopyFailsWithItsError(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		m := w.member("db4")
 		target, _ := w.newTarget("db4")
-		if err := region.AwaitCopy(t.Context(), target); err != nil {
+		if err := standbykit.AwaitCopy(t.Context(), target); err != nil {
 			t.Errorf("with a standby leader: %v", err)
 		}
 		m.Serve("GET", "http://10.0.0.4:8008/patroni", 503, `{"state": "creating replica"}`)
 		m.Say(strings.Repeat("pg_basebackup: error: no space left\n", 3), "journalctl")
-		outcome{t: t, err: region.AwaitCopy(t.Context(), target)}.wantFailure("the copy of paris has failed", "no space left")
+		outcome{t: t, err: standbykit.AwaitCopy(t.Context(), target)}.wantFailure("the copy of paris has failed", "no space left")
 	})
 }

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/roles/internal/procedure/region"
+	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
@@ -29,13 +29,13 @@ func TestStatusOfALeader(t *testing.T) {
 				for host, want := range map[string]string{"db1": c.paris, "db4": c.milan, "db2": ""} {
 					target, steps := w.newTarget(host)
 					var status runner.Status
-					if err := region.Status(t.Context(), target.Observer, w.member(host).nodeStatus(), &status); err != nil {
+					if err := standbykit.Status(t.Context(), target.Observer, w.member(host).nodeStatus(), &status); err != nil {
 						t.Fatal(err)
 					}
 					if got := strings.Join(roletest.Faults(status), "\n"); !strings.Contains(got, want) || want == "" && got != "" {
 						t.Errorf("%s has the faults %q, want %q", host, got, want)
 					}
-					if err := region.WarnOfSilence(t.Context(), target); err != nil {
+					if err := standbykit.WarnOfSilence(t.Context(), target); err != nil {
 						t.Fatal(err)
 					}
 					if (len(steps.Warnings()) > 0) != (w.isCut && host != "db2") {
@@ -54,7 +54,7 @@ func TestAPrimaryIsReportedAlsoWithoutItsPatroni(t *testing.T) {
 			for _, m := range w.members {
 				m.hasPatroni = hasPatroni
 				target, _ := w.newTarget(m.name)
-				got := region.ReportSide(t.Context(), target.Observer, false)
+				got := standbykit.ReportSide(t.Context(), target.Observer, false)
 				if isPrimary := m.name == "db1"; (got.Primary == m.name) != isPrimary || isPrimary && got.Epoch != 5 {
 					t.Errorf("%s (Patroni runs: %t) reports %+v", m.name, hasPatroni, got)
 				}

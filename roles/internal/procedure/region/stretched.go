@@ -8,6 +8,7 @@ import (
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/slotgap"
 	"github.com/pgrun/pgrun/runner"
@@ -73,12 +74,12 @@ func checkSiteFailover(ctx context.Context, t *runner.Target, to string) error {
 	case s.candidate != t.Host.Name:
 		return nil
 	}
-	replay, err := readReplay(ctx, t, t.View)
+	replay, err := standbykit.ReadReplay(ctx, t, t.View)
 	if err != nil {
 		return err
 	}
 	t.Plan(0, "is promoted, and etcd is restarted with force-new-cluster at %s unless it has a quorum: %s", to,
-		replay.describeLoss("the former leader"))
+		describeLoss(replay, "the former leader"))
 	return wouldChange(ctx, t)
 }
 

@@ -11,12 +11,13 @@ import (
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/journal"
+	"github.com/pgrun/pgrun/roles/internal/etcd/lostquorum"
 	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
-	"github.com/pgrun/pgrun/roles/internal/procedure/imports/importstate"
-	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/upgradestate"
-	"github.com/pgrun/pgrun/roles/internal/procedure/recoverquorum"
+	"github.com/pgrun/pgrun/roles/internal/state/importstate"
+	"github.com/pgrun/pgrun/roles/internal/state/upgradestate"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -29,7 +30,7 @@ const memberRule = "host replication " + postgres.Replicator + " "
 
 // survivorState is what a surviving member has found in the check of recover-quorum.yml.
 type survivorState struct {
-	unlisted []recoverquorum.Member
+	unlisted []lostquorum.Member
 	answers  rest.Answers
 }
 
@@ -45,19 +46,19 @@ func (g Region) recoveryActions() []runner.Action {
 		}
 	}
 	return []runner.Action{
-		{Name: recoverquorum.Check, Unanimous: true, Do: g.checkSurvivor},
-		{Name: recoverquorum.Plan, Unanimous: true, Alike: g.reportResponding, Do: g.planRecovery},
-		{Name: recoverquorum.Start, Unanimous: true, Do: onSurvivor(g.startSurvivor)},
-		{Name: recoverquorum.Promote, Unanimous: true, Takes: []runner.Variable{runner.Consent()},
+		{Name: lostquorum.Check, Unanimous: true, Do: g.checkSurvivor},
+		{Name: lostquorum.Plan, Unanimous: true, Alike: g.reportResponding, Do: g.planRecovery},
+		{Name: lostquorum.Start, Unanimous: true, Do: onSurvivor(g.startSurvivor)},
+		{Name: lostquorum.Promote, Unanimous: true, Takes: []runner.Variable{runner.Consent()},
 			Do: onSurvivor(g.promoteSurvivor)},
-		{Name: recoverquorum.Serve, Do: onSurvivor(g.finishRecovery)},
-		{Name: recoverquorum.Close, Do: closeRecovery},
+		{Name: lostquorum.Serve, Do: onSurvivor(g.finishRecovery)},
+		{Name: lostquorum.Close, Do: closeRecovery},
 	}
 }
 
 // askSurvivors queries the members in the run. Unlike rest.Ask, it requests nothing that Patroni reads from etcd.
 func askSurvivors(ctx context.Context, r modules.Reader, o *runner.Observer) (answers rest.Answers) {
-	for _, p := range recoverquorum.Reached(o, "postgres") {
+	for _, p := range lostquorum.Reached(o, "postgres") {
 		var node rest.Node
 		err := rest.Insist(func() (err error) {
 			node, err = rest.Of(p).Node(ctx, r)
@@ -78,7 +79,7 @@ func (g Region) checkSurvivor(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	unlisted := findUnlisted(t.View, own.PostgreSQL.HBA)
-	if err := recoverquorum.RefuseVisible(ctx, t.Observer, unlisted...); err != nil {
+	if err := lostquorum.RefuseVisible(ctx, t.Observer, unlisted...); err != nil {
 		return err
 	}
 	hasData, err := postgres.HoldsData(ctx, t, member.Paths(t.View).Data)
@@ -88,7 +89,7 @@ func (g Region) checkSurvivor(ctx context.Context, t *runner.Target) error {
 	if !hasData || t.Host.Parked {
 		return nil
 	}
-	if err := recoverquorum.RefuseWithoutEtcd(ctx, t.Observer); err != nil {
+	if err := lostquorum.RefuseWithoutEtcd(ctx, t.Observer); err != nil {
 		return err
 	}
 	unit, err := t.Unit(ctx, conf.Unit)
@@ -105,7 +106,7 @@ func (g Region) checkSurvivor(ctx context.Context, t *runner.Target) error {
 
 // findUnlisted returns the members that were taken out of the inventory since site.yml wrote the given pg_hba rules.
 // etcd knows them too, but may not be readable.
-func findUnlisted(v *runner.View, rules []string) (unlisted []recoverquorum.Member) {
+func findUnlisted(v *runner.View, rules []string) (unlisted []lostquorum.Member) {
 	for _, rule := range withPlainMemberRules(rules) {
 		tail, isMember := strings.CutPrefix(rule, memberRule)
 		address, _, _ := strings.Cut(tail, " ")
@@ -113,8 +114,8 @@ func findUnlisted(v *runner.View, rules []string) (unlisted []recoverquorum.Memb
 		ip := network.Addr()
 		isListed := slices.ContainsFunc(v.Group("postgres"), func(p runner.Peer) bool { return p.Address == ip })
 		if isMember && network.IsSingleIP() && !ip.IsLoopback() && !isListed {
-			unlisted = append(unlisted, recoverquorum.Member{Name: "the database host", Address: ip,
-				Ports: recoverquorum.Ports(v, "postgres")})
+			unlisted = append(unlisted, lostquorum.Member{Name: "the database host", Address: ip,
+				Ports: lostquorum.Ports(v, "postgres")})
 		}
 	}
 	return unlisted
@@ -166,11 +167,11 @@ func (g Region) planRecovery(ctx context.Context, t *runner.Target) error {
 	case candidate == "":
 		text = "cannot be promoted, because it has the tag nofailover or is a delayed replica"
 	case candidate == t.Host.Name:
-		replay, err := readReplay(ctx, t, t.View)
+		replay, err := standbykit.ReadReplay(ctx, t, t.View)
 		if err != nil {
 			return err
 		}
-		text = "is promoted: " + replay.describeLoss(lostLeader)
+		text = "is promoted: " + describeLoss(replay, lostLeader)
 	default:
 		return nil
 	}
@@ -184,7 +185,7 @@ func (g Region) planRecovery(ctx context.Context, t *runner.Target) error {
 //
 // Bounded: the resume is one request to Patroni. The other waits are the kit's.
 func (g Region) startSurvivor(ctx context.Context, t *runner.Target) error {
-	open, err := journal.Read(ctx, recoverquorum.Etcd(t.Observer, t.Get), t.View)
+	open, err := journal.Read(ctx, lostquorum.Etcd(t.Observer, t.Get), t.View)
 	if err != nil {
 		return err
 	}
@@ -251,7 +252,7 @@ func (g Region) untilReplayed(t *runner.Target) modules.Until {
 
 // readSurvivingLeader returns the holder of the leader key, or "" unless it takes part in the run.
 func (g Region) readSurvivingLeader(ctx context.Context, r modules.Reader, o *runner.Observer) (string, error) {
-	key, _, err := recoverquorum.Etcd(o, r.Get).Get(ctx, []byte(g.Prefix(o.View)+"leader"))
+	key, _, err := lostquorum.Etcd(o, r.Get).Get(ctx, []byte(g.Prefix(o.View)+"leader"))
 	if err != nil {
 		return "", err
 	}
@@ -280,11 +281,11 @@ func (g Region) promoteSurvivor(ctx context.Context, t *runner.Target) error {
 		return runner.Refusing("etcd has a quorum, but no surviving member is eligible for promotion").
 			Next("in the inventory, remove the lost hosts, and a survivor's tag nofailover or its delay").
 			Next("to configure that member, even though the run then finds no leader, run `pgrun site.yml`").
-			Next("run %s", recoverquorum.Command(t.View))
+			Next("run %s", lostquorum.Command(t.View))
 	case candidate != t.Host.Name:
 		return nil
 	}
-	if err := recoverquorum.RefuseVisible(ctx, t.Observer, g.Run.survivor.unlisted...); err != nil {
+	if err := lostquorum.RefuseVisible(ctx, t.Observer, g.Run.survivor.unlisted...); err != nil {
 		return err
 	}
 	return t.Ensure(ctx, promotionStep(g.expiryTimeout(t), func(ctx context.Context, h modules.Host) (string, error) {
@@ -333,7 +334,7 @@ func closeRecovery(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	for _, p := range recoverquorum.Reached(t.Observer, "postgres") {
+	for _, p := range lostquorum.Reached(t.Observer, "postgres") {
 		admits := func(rule string) bool { return strings.HasPrefix(rule, memberRule+postgres.Single(p)+" ") }
 		if !slices.ContainsFunc(withPlainMemberRules(own.PostgreSQL.HBA), admits) {
 			t.EndRun()

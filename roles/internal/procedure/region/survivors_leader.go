@@ -11,17 +11,18 @@ import (
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/internal/etcd/lostquorum"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/member/settings"
+	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
-	"github.com/pgrun/pgrun/roles/internal/procedure/recoverquorum"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // reportRecovery reports, on the leader, what may be lost and what to do next.
 func (g Region) reportRecovery(ctx context.Context, t *runner.Target) error {
-	replay, err := readReplay(ctx, t, t.View)
+	replay, err := standbykit.ReadReplay(ctx, t, t.View)
 	if err != nil {
 		return err
 	}
@@ -31,9 +32,9 @@ func (g Region) reportRecovery(ctx context.Context, t *runner.Target) error {
 	case replay.Received == 0, wasLeader && !hasLostMembers:
 		t.Report(t.Host.Name+" is still the leader, with all its commits", 0)
 	case wasLeader: // an interrupted run has not reported the loss
-		t.Report(t.Host.Name+" is already the leader; if an earlier run promoted it, "+replay.describeLoss(lostLeader), 0)
+		t.Report(t.Host.Name+" is already the leader; if an earlier run promoted it, "+describeLoss(replay, lostLeader), 0)
 	default:
-		replay.reportTakeover(t, t.Host.Name, lostLeader)
+		reportTakeover(t, replay, t.Host.Name, lostLeader)
 	}
 	t.Advise("take any lost hosts out of the inventory, or replace them with empty ones, and run `pgrun site.yml`")
 	if hasLostMembers {
@@ -115,9 +116,9 @@ func (g Region) clearStandbyNames(t *runner.Target) modules.Module {
 //
 // Bounded: a key expires after ttl.
 func (g Region) untilKeysExpired(t *runner.Target) modules.Until {
-	prefix, reached := g.Prefix(t.View)+"members/", recoverquorum.Reached(t.Observer, "postgres")
+	prefix, reached := g.Prefix(t.View)+"members/", lostquorum.Reached(t.Observer, "postgres")
 	met := func(ctx context.Context, r modules.Reader) (string, error) {
-		keys, err := recoverquorum.Etcd(t.Observer, r.Get).List(ctx, []byte(prefix))
+		keys, err := lostquorum.Etcd(t.Observer, r.Get).List(ctx, []byte(prefix))
 		if err != nil {
 			return "", err
 		}
@@ -152,6 +153,6 @@ FROM pg_catalog.current_setting('synchronous_standby_names') AS names;
 		}
 		return "", nil
 	}
-	report := patronikit.For(t).Among(recoverquorum.Reached(t.Observer, "postgres")...).ReportProgress()
+	report := patronikit.For(t).Among(lostquorum.Reached(t.Observer, "postgres")...).ReportProgress()
 	return modules.Until{Name: "commits wait for no lost replica", Met: met, Failed: report.AsFailed()}
 }

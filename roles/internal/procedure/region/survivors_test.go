@@ -7,8 +7,8 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
+	"github.com/pgrun/pgrun/roles/internal/etcd/lostquorum"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
-	"github.com/pgrun/pgrun/roles/internal/procedure/recoverquorum"
 )
 
 // loseLeader makes db2 the leader of a single cluster and powers it off. It returns the survivor, which runs etcd.
@@ -25,8 +25,8 @@ func (w *world) loseLeader() *server {
 }
 
 func (w *world) recoverQuorum(args ...string) outcome {
-	return w.runActions([]string{recoverquorum.Check, recoverquorum.Plan, recoverquorum.Start, recoverquorum.Promote,
-		recoverquorum.Serve}, args)
+	return w.runActions([]string{lostquorum.Check, lostquorum.Plan, lostquorum.Start, lostquorum.Promote,
+		lostquorum.Serve}, args)
 }
 
 func TestSurvivorIsPromoted(t *testing.T) {

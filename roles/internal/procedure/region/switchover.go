@@ -12,11 +12,13 @@ import (
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/member/fence"
 	"github.com/pgrun/pgrun/roles/internal/member/outage"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/member/settings"
+	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
-	"github.com/pgrun/pgrun/roles/internal/procedure/region/regionstate"
+	"github.com/pgrun/pgrun/roles/internal/state/regionstate"
 	"github.com/pgrun/pgrun/roles/internal/status/reconnection"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -28,7 +30,7 @@ func (j *job) needsSwitch() bool { return isTakingOver(j.Target) == j.side.Stand
 // checkSwitchover refuses a switchover unless both clusters are healthy.
 func (j *job) checkSwitchover(ctx context.Context) error {
 	j.region.Run.isSwitchover = true
-	if err := errors.Join(j.refuseOpen(regionstate.Switchover), CheckFence(ctx, j.Observer)); err != nil {
+	if err := errors.Join(j.refuseOpen(regionstate.Switchover), fence.Check(ctx, j.Observer)); err != nil {
 		return err
 	}
 	switch {
@@ -64,7 +66,7 @@ func (j *job) checkReady(ctx context.Context) error {
 	if err := reconnection.Require(ctx, j.Observer, servers, j.region.Timing.Loops(2)); err != nil {
 		return err
 	}
-	if _, is := Foreign(j.View); is {
+	if _, is := standbykit.Foreign(j.View); is {
 		return j.checkAdoptionReady(ctx)
 	}
 	if isTakingOver(j.Target) {
@@ -126,10 +128,10 @@ func warnIfBackupsEnd(t *runner.Target) {
 
 func (j *job) checkSourceReady(ctx context.Context) error {
 	if !rest.OtherSide(ctx, j, j.View).Standby() {
-		return runner.Refusing("%s does not respond to %s as a standby cluster", partnerName(j.View), j.Host.Name).
+		return runner.Refusing("%s does not respond to %s as a standby cluster", standbykit.PartnerName(j.View), j.Host.Name).
 			Next("check that patroni.rest_port is open between the two clusters").Next("to see both, run `pgrun status`")
 	}
-	if err := refuseLostSlot(ctx, j.Observer); err != nil {
+	if err := standbykit.RefuseLostSlot(ctx, j.Observer); err != nil {
 		return err
 	}
 	if err := j.announceSwitchover(ctx); err != nil {
@@ -142,15 +144,15 @@ func (j *job) checkSourceReady(ctx context.Context) error {
 }
 
 func (j *job) checkStandbyReady(ctx context.Context) error {
-	j.Plan(0, "is promoted when it has replayed all WAL of %s", partnerName(j.View))
+	j.Plan(0, "is promoted when it has replayed all WAL of %s", standbykit.PartnerName(j.View))
 	if err := j.announceSettings(ctx); err != nil {
 		return err
 	}
-	replay, err := readReplay(ctx, j, j.View)
+	replay, err := standbykit.ReadReplay(ctx, j, j.View)
 	if err != nil {
 		return err
 	}
-	return replay.refuseUnlessStreaming(j.View)
+	return replay.RefuseUnlessStreaming(j.View)
 }
 
 // refuseCollations refuses a host whose sort order differs from the one that the indexes were built with.
@@ -228,8 +230,8 @@ func (j *job) demoteSource(ctx context.Context) error {
 			if err != nil {
 				return j.recordFailure(ctx, h, err) // PgBouncer is resumed automatically
 			}
-			stopped := recordPatch(j.View, settings.Map{"stopped": checkpoint, "stopped_ms": began.UnixMilli()})
-			return j.kit().PatchConfig(ctx, h, Following(j.View).With(stopped))
+			stopped := standbykit.RecordPatch(j.View, settings.Map{"stopped": checkpoint, "stopped_ms": began.UnixMilli()})
+			return j.kit().PatchConfig(ctx, h, standbykit.Following(j.View).With(stopped))
 		}))
 }
 
@@ -241,7 +243,8 @@ func (j *job) disconnectClients(ctx context.Context) error {
 	const name = "disconnect PgBouncer's clients"
 	return j.Ensure(ctx, procedure.Do(name, func(ctx context.Context, _ modules.Host) error {
 		if err := j.region.Run.releasePoolers(ctx); err != nil {
-			j.Warn("clients of PgBouncer in %s may wait, instead of connecting to %s: %v", j.Cluster, partnerName(j.View), err)
+			j.Warn("clients of PgBouncer in %s may wait, instead of connecting to %s: %v", j.Cluster,
+				standbykit.PartnerName(j.View), err)
 		}
 		return nil
 	}))
@@ -281,7 +284,7 @@ func (j *job) stopPrimary(ctx context.Context, h modules.Host) (checkpoint strin
 }
 
 func resumePatch(v *runner.View) settings.Map {
-	return settings.Map{"pause": nil}.With(recordPatch(v, settings.Map{"stopped": nil, "stopped_ms": nil}))
+	return settings.Map{"pause": nil}.With(standbykit.RecordPatch(v, settings.Map{"stopped": nil, "stopped_ms": nil}))
 }
 
 // resumeSource resumes the former source: as the standby, or as the primary again if the other cluster declined the
@@ -299,7 +302,7 @@ func (j *job) resumeSource(ctx context.Context) error {
 	decided := func(ctx context.Context, r modules.Reader) (string, error) {
 		all := rest.OtherSide(ctx, r, j.View)
 		if all.Epoch() > j.side.Own.Epoch { // Patroni would rewind the WAL that the other cluster has not received
-			return "", runner.Refusing("%s has taken over by a failover meanwhile", partnerName(j.View)).
+			return "", runner.Refusing("%s has taken over by a failover meanwhile", standbykit.PartnerName(j.View)).
 				Next("to set this cluster's data aside and make it the standby, run `pgrun region-rejoin.yml -e consent=%s`",
 					j.Cluster)
 		}
@@ -311,15 +314,15 @@ func (j *job) resumeSource(ctx context.Context) error {
 			"if one cluster is lost, run region-failover.yml to promote the other", nil
 	}
 	if j.side.Own.Stopped != "" {
-		if err := j.Ensure(ctx, modules.Until{Name: partnerName(j.View) + " has decided", Met: decided,
-			For:   partnerName(j.View) + " to be promoted or to decline",
+		if err := j.Ensure(ctx, modules.Until{Name: standbykit.PartnerName(j.View) + " has decided", Met: decided,
+			For:   standbykit.PartnerName(j.View) + " to be promoted or to decline",
 			Every: fastPoll}); err != nil {
 			return err
 		}
 	}
 	resume := resumePatch(j.View)
 	if !promoted {
-		resume[standbyKey] = nil
+		resume[standbykit.StandbyKey] = nil
 		return j.Ensure(ctx, j.kit().PatchStep(j.Cluster+" accepts writes again", resume), j.region.Whole(j.Target))
 	}
 	resume[member.SlotsKey] = nil // on a standby the slots are unused, and would retain WAL
@@ -340,7 +343,7 @@ func (j *job) untilStreaming() modules.Until {
 		}
 		return "no member streams from it as the standby leader yet", nil
 	}
-	return j.kit().UntilCluster(j.Cluster+" streams from "+partnerName(j.View), met)
+	return j.kit().UntilCluster(j.Cluster+" streams from "+standbykit.PartnerName(j.View), met)
 }
 
 func isStreaming(ctx context.Context, r modules.Reader, v *runner.View) bool {

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/roles/internal/procedure/region"
+	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -22,7 +22,7 @@ func TestClustersThatCannotReplicate(t *testing.T) {
 		w.paris.sections["cluster"] = "{name: paris, postgres_version: 17, standby_of: milan}" // so it publishes its limits
 		arrange(w)
 		view, problems := w.newInventory(w.paris).View(t, "db1", "patroni")
-		region.Validate(view, func(*runner.View) bool { return true })
+		standbykit.Validate(view, func(*runner.View) bool { return true })
 		if got := strings.Join(problems.Lines(), "\n"); !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("the problems are %q, want %q", got, want)
 		}

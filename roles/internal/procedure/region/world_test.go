@@ -19,8 +19,9 @@ import (
 	"github.com/pgrun/pgrun/roles/etcd"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/api/etcdtest"
-	"github.com/pgrun/pgrun/roles/internal/procedure/census"
-	"github.com/pgrun/pgrun/roles/internal/procedure/region/regionstate"
+	"github.com/pgrun/pgrun/roles/internal/census"
+	"github.com/pgrun/pgrun/roles/internal/procedure/attach"
+	"github.com/pgrun/pgrun/roles/internal/state/regionstate"
 	"github.com/pgrun/pgrun/roles/patroni"
 	"github.com/pgrun/pgrun/roles/pgbouncer"
 	"github.com/pgrun/pgrun/roles/pki"
@@ -233,7 +234,8 @@ func newRegistry() runner.Registry {
 		{Name: "pki", New: pki.New},
 		{Name: "etcd", Group: "etcd", New: etcd.New, Reads: []string{"pki"}},
 		{Name: "postgres", Group: "postgres", New: postgres.New, Reads: []string{"cluster", "pki"}},
-		{Name: "patroni", Group: "postgres", New: withPasswords, Reads: []string{"cluster", "pgbouncer", "pki", "postgres"}},
+		{Name: "patroni", Group: "postgres", New: withPasswords, Extend: attach.Patroni,
+			Reads: []string{"cluster", "pgbouncer", "pki", "postgres"}},
 		{Name: "archiver", Group: "backup", New: func() runner.Role { return &archiver{} }},
 		{Name: "pgbouncer", Group: "poolers", New: pgbouncer.New, Reads: []string{"cluster", "pki", "postgres"}},
 	}
@@ -297,7 +299,7 @@ func (w *world) runActions(actions, args []string) outcome {
 			c.Given = given
 			target, steps := c.Target(w.t, m.name, "patroni", m.Host, isCheck)
 			target.MaxOutage = w.limit
-			hosts = append(hosts, &worker{m, c.Role(w.t, m.name, "patroni"), target, steps})
+			hosts = append(hosts, &worker{m, attach.Patroni(c.Role(w.t, m.name, "patroni")), target, steps})
 		}
 	}
 	w.reportSides(hosts)

@@ -17,8 +17,8 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/patroni/founding"
-	"github.com/pgrun/pgrun/roles/internal/procedure/imports/importstate"
-	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/upgradestate"
+	"github.com/pgrun/pgrun/roles/internal/state/importstate"
+	"github.com/pgrun/pgrun/roles/internal/state/upgradestate"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )

@@ -1,5 +1,5 @@
-// Package reinit deletes the data of a replica whose Patroni cannot do that itself. Started again, Patroni then makes
-// a new copy.
+// Package reinit replaces the data of a replica with a new copy. Where Patroni cannot delete the data, the package
+// does, and starts Patroni again.
 package reinit
 
 import (

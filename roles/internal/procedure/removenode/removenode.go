@@ -20,7 +20,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/patroni/health"
-	"github.com/pgrun/pgrun/roles/internal/procedure/removenode/removevars"
+	"github.com/pgrun/pgrun/roles/internal/removevars"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )

@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -49,7 +50,7 @@ func ArchiveStopped(ctx context.Context, t *runner.Target) error {
 func (j *job) strandedSegments(ctx context.Context) ([]string, error) {
 	restored, err := modules.Lookup(ctx, j, j.markerPath("promoted"))
 	// The timeline of restored data becomes valid only when the restore has finished.
-	if err != nil || restored != nil || FindLeader(ctx, j, j.View) != "" {
+	if err != nil || restored != nil || restorekit.FindLeader(ctx, j, j.View) != "" {
 		return nil, err
 	}
 	if running, err := isServerRunning(ctx, j, j.server.Data); err != nil || running {
@@ -235,7 +236,8 @@ func (j *job) canDetectTruncation() bool { return j.target.kind != "default" || 
 // they came from.
 func (j *job) shouldKeepUnlistedCopy(ctx context.Context) bool {
 	// The backup may be in an unreachable repository, and copying another backup would prolong the downtime.
-	return j.stanza.Failure() != nil && j.plan.Halted && j.canDetectTruncation() && FindLeader(ctx, j, j.View) == ""
+	return j.stanza.Failure() != nil && j.plan.Halted && j.canDetectTruncation() &&
+		restorekit.FindLeader(ctx, j, j.View) == ""
 }
 
 // reachableRepoSettings returns settings that limit the recovery to the reachable repositories. It returns nil if all

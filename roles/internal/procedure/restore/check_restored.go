@@ -17,8 +17,9 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
-	"github.com/pgrun/pgrun/roles/internal/procedure/census"
-	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
+	"github.com/pgrun/pgrun/roles/internal/census"
+	"github.com/pgrun/pgrun/roles/internal/state/restorestate"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -193,7 +194,7 @@ func (j *job) checkPausedData(ctx context.Context, h modules.Host) error {
 		return "", nil
 	}
 	until := modules.Until{Name: "the recovery has paused", Met: paused, Deadline: gauge.Standstill,
-		Every: 200 * time.Millisecond, Failed: newGauge(j.server.Bin, j.restoredDir()).reportReplay}
+		Every: 200 * time.Millisecond, Failed: restorekit.NewGauge(j.server.Bin, j.restoredDir()).ReportReplay}
 	if err := modules.Wait(ctx, h, until); err != nil {
 		return err
 	}
@@ -232,7 +233,7 @@ func (j *job) refuseRisks(ctx context.Context) error {
 	}
 	for _, advice := range missing {
 		need, _, _ := strings.Cut(advice, ": ") // drop the advice to run site.yml, which is blocked during a restore
-		risks.Add(j.Observer, ignoreOption(dataFaults), j.missingFileRisk(need).
+		risks.Add(j.Observer, ignoreOption(restorekit.DataFaults), j.missingFileRisk(need).
 			Next("copy those files to every member, or install their packages with apt-get; then run this again").
 			Next(olderVersionAdvice).Next(abandonAdvice))
 	}
@@ -241,7 +242,7 @@ func (j *job) refuseRisks(ctx context.Context) error {
 		if strings.Contains(fault, "$libdir/") { // TimescaleDB loads its library for any query, also that of the census
 			risk = risk.Next(olderVersionAdvice)
 		}
-		risks.Add(j.Observer, ignoreOption(dataFaults), risk.Next(abandonAdvice))
+		risks.Add(j.Observer, ignoreOption(restorekit.DataFaults), risk.Next(abandonAdvice))
 	}
 	return risks.Settle(j.Target)
 }

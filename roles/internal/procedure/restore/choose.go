@@ -12,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/internal/pg/walindex"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -153,7 +154,7 @@ func (j *job) warnOfDamage() {
 
 func (j *job) refuseGap(ctx context.Context) error {
 	// The members have stopped and may still archive the missing WAL. refuseTruncated checks the end later.
-	if (j.needsAllWAL() || j.Check) && FindLeader(ctx, j, j.View) == "" {
+	if (j.needsAllWAL() || j.Check) && restorekit.FindLeader(ctx, j, j.View) == "" {
 		return nil
 	}
 	if err := j.refuseLostHistory(ctx); err != nil {
@@ -289,7 +290,7 @@ func (j *job) canReuseCopy(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	// The members were started meanwhile, and may use the same new timeline number.
-	if isPromoted && FindLeader(ctx, j, j.View) != "" {
+	if isPromoted && restorekit.FindLeader(ctx, j, j.View) != "" {
 		return false, nil
 	}
 	err = j.refuseGap(ctx)
@@ -305,7 +306,7 @@ func (j *job) readCopiedLabel(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	unit, err := j.Unit(ctx, copyUnit)
+	unit, err := j.Unit(ctx, restorekit.CopyUnit)
 	if err != nil {
 		return "", err
 	}

@@ -8,20 +8,21 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 	"github.com/pgrun/pgrun/roles/internal/locales"
 	"github.com/pgrun/pgrun/roles/internal/member/memberwatch"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
-	"github.com/pgrun/pgrun/roles/internal/procedure/clone"
-	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
+	"github.com/pgrun/pgrun/roles/internal/state/clonestate"
+	"github.com/pgrun/pgrun/roles/internal/state/restorestate"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // cloneJob is a restore from another cluster's backups, on one host. Its plan exists only in memory.
 type cloneJob struct {
 	*job
-	state *clone.State // nil until the copy is complete and accepted
+	state *clonestate.State // nil until the copy is complete and accepted
 }
 
 // CloneActions returns the members' actions of clone.yml.
@@ -29,24 +30,24 @@ func CloneActions() []runner.Action {
 	consent := runner.Consent()
 	consent.What += " that is filled"
 	consent.Optional = true // an empty cluster needs none, so the hosts decide
-	check := cloneAction(clone.Check, (*cloneJob).checkCluster)
-	check.Takes = append(Targets(), clone.From(), consent, runner.Variable{
-		Name: "ignore", Form: dataFaults,
-		What:  dataFaults + ", to accept even data that lacks files or has a database that cannot be read",
-		Valid: acceptOnly(dataFaults, "leave the variable out to refuse such data"),
+	check := cloneAction(clonestate.Check, (*cloneJob).checkCluster)
+	check.Takes = append(restorekit.Targets(), clonestate.From(), consent, runner.Variable{
+		Name: "ignore", Form: restorekit.DataFaults,
+		What:  restorekit.DataFaults + ", to accept even data that lacks files or has a database that cannot be read",
+		Valid: restorekit.AcceptOnly(restorekit.DataFaults, "leave the variable out to refuse such data"),
 	})
 	return []runner.Action{
 		check,
-		cloneAction(clone.Plan, (*cloneJob).checkSource),
-		cloneAction(clone.Prepare, beforeOpening((*cloneJob).prepareClone)),
-		cloneAction(clone.CheckCopy, beforeOpening((*cloneJob).checkCopy)),
-		cloneAction(clone.Begin, beforeOpening((*cloneJob).openProcedure)),
-		cloneAction(clone.Stop, whileOpen((*cloneJob).stopMember)),
-		cloneAction(clone.Replace, whileOpen((*cloneJob).startLeader)),
-		cloneAction(clone.Follow, whileOpen((*cloneJob).followLeader)),
-		cloneAction(clone.MarkFollowed, whileOpen((*cloneJob).recordFollowed)),
-		cloneAction(clone.Clean, whileOpen((*cloneJob).deleteReplaced)),
-		cloneAction(clone.Close, (*cloneJob).closeProcedure),
+		cloneAction(clonestate.Plan, (*cloneJob).checkSource),
+		cloneAction(clonestate.Prepare, beforeOpening((*cloneJob).prepareClone)),
+		cloneAction(clonestate.CheckCopy, beforeOpening((*cloneJob).checkCopy)),
+		cloneAction(clonestate.Begin, beforeOpening((*cloneJob).openProcedure)),
+		cloneAction(clonestate.Stop, whileOpen((*cloneJob).stopMember)),
+		cloneAction(clonestate.Replace, whileOpen((*cloneJob).startLeader)),
+		cloneAction(clonestate.Follow, whileOpen((*cloneJob).followLeader)),
+		cloneAction(clonestate.MarkFollowed, whileOpen((*cloneJob).recordFollowed)),
+		cloneAction(clonestate.Clean, whileOpen((*cloneJob).deleteReplaced)),
+		cloneAction(clonestate.Close, (*cloneJob).closeProcedure),
 	}
 }
 
@@ -84,7 +85,7 @@ func whileOpen(step cloneStep) cloneStep {
 }
 
 func loadClone(ctx context.Context, t *runner.Target) (c *cloneJob, err error) {
-	if err := clone.RefuseTags(t.Observer); err != nil {
+	if err := clonestate.RefuseTags(t.Observer); err != nil {
 		return nil, err
 	}
 	if _, err := conf.Read(ctx, t); err != nil {
@@ -92,11 +93,11 @@ func loadClone(ctx context.Context, t *runner.Target) (c *cloneJob, err error) {
 			Next("run site.yml for %s, and then this again", t.Cluster)
 	}
 	c = &cloneJob{job: newJob(t, &restorestate.Plan{})}
-	c.source = c.request.from
+	c.source = c.request.From
 	if c.target, err = cloneTargetOf(t.Given); err != nil {
 		return nil, err
 	}
-	state, err := clone.Read(ctx, t.Observer)
+	state, err := clonestate.Read(ctx, t.Observer)
 	switch {
 	case err != nil:
 		return nil, err
@@ -129,7 +130,7 @@ func (c *cloneJob) openProcedure(ctx context.Context) error {
 	if text == "" {
 		return err
 	}
-	var state clone.State
+	var state clonestate.State
 	if err := json.Unmarshal([]byte(text), &state); err != nil {
 		return err
 	}
@@ -172,7 +173,7 @@ func (c *cloneJob) startLeader(ctx context.Context) error {
 		if err := restorestate.DeletePast(ctx, h, c.View); err != nil {
 			return err
 		}
-		return c.state.Write(ctx, h, c.View, clone.Replace)
+		return c.state.Write(ctx, h, c.View, clonestate.Replace)
 	})
 	if !c.state.Replaced {
 		if err := c.Ensure(ctx, c.swapStep(), reset); err != nil {
@@ -212,7 +213,7 @@ func (c *cloneJob) recordFollowed(ctx context.Context) error {
 		return nil
 	}
 	write := func(ctx context.Context, h modules.Host) error {
-		return c.state.Write(ctx, h, c.View, clone.MarkFollowed)
+		return c.state.Write(ctx, h, c.View, clonestate.MarkFollowed)
 	}
 	return c.Ensure(ctx, c.waitForClonedLeader(), newStateStep(modules.VerbUpdate, write))
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/runner"
@@ -33,7 +34,7 @@ func (c *cloneJob) checkCluster(ctx context.Context) error {
 		return runner.Refusing("%s does not run the cluster that the inventory describes", c.Host.Name).
 			Because("%s runs the cluster %s in %s", c.Host.Name, own.Scope, own.PostgreSQL.DataDir).Next("correct the inventory")
 	}
-	switch FindLeader(ctx, c, c.View) {
+	switch restorekit.FindLeader(ctx, c, c.View) {
 	case "":
 		return runner.Refusing("%s has no leader", c.Cluster).Because("pgrun cannot check that it is empty or a clone").
 			Next("start the cluster").Next("to see why it has no leader, run `pgrun status`")
@@ -62,7 +63,7 @@ func applyInOrder(ctx context.Context, h modules.Host, steps ...func(context.Con
 }
 
 func (c *cloneJob) checkResumable(ctx context.Context) error {
-	leader := FindLeader(ctx, c, c.View)
+	leader := restorekit.FindLeader(ctx, c, c.View)
 	if c.plan.Orphaned(c.View) && (!c.state.Replaced || leader == "") {
 		return runner.Refusing("%s has the copy, but is no longer in the inventory", c.state.Host).
 			Next("add the host to the inventory again, and run this again").Next("or destroy %s and build it again", c.Cluster)
@@ -97,7 +98,7 @@ func (c *cloneJob) refuseOverwrite(ctx context.Context) error {
 	switch {
 	case !strings.HasPrefix(mark, c.markPrefix()):
 		return c.refuseContent(ctx)
-	case c.Check || c.request.consent == c.Cluster:
+	case c.Check || c.request.Consent == c.Cluster:
 		c.Plan(0, "%s: a refresh deletes its current data, and needs your consent", mark)
 		return nil
 	}
@@ -188,7 +189,7 @@ func (c *cloneJob) refuseForeignBackups(ctx context.Context) error {
 // checkSource refuses a backup that this member could not take, and ends a run in check mode.
 func (c *cloneJob) checkSource(ctx context.Context) error {
 	if c.state != nil {
-		if c.Check && !c.state.Replaced && FindLeader(ctx, c, c.View) != "" { // the old data is still in service
+		if c.Check && !c.state.Replaced && restorekit.FindLeader(ctx, c, c.View) != "" { // the old data is still in service
 			c.planOutage(ctx)
 		}
 		return procedure.WouldChange(ctx, c.Target, "the rest of the clone")
@@ -251,7 +252,7 @@ func (c *cloneJob) chooseSourceBackup(ctx context.Context) error {
 	if err := c.refuseLostHistory(ctx); err != nil {
 		return err
 	}
-	if leader := FindLeader(ctx, c, c.View); leader != "" && leader != c.Host.Name {
+	if leader := restorekit.FindLeader(ctx, c, c.View); leader != "" && leader != c.Host.Name {
 		return nil // the leader makes the copy, so it lists the WAL
 	}
 	return c.target.refuseGap(ctx, c, client, has, c.from)
@@ -274,7 +275,7 @@ func (c *cloneJob) refuseSmallDisks(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		bytes, err := freeBytesAt(ctx, c, disk.dir)
+		bytes, err := restorekit.FreeBytesAt(ctx, c, disk.dir)
 		if err != nil {
 			return err
 		}
@@ -300,10 +301,10 @@ func (c *cloneJob) checkCopy(ctx context.Context) error {
 	const fix = "correct the fault, with site.yml if the inventory changes, and run this again (the cluster is untouched)"
 	var risks override.Risks
 	for _, need := range missing {
-		risks.Add(c.Observer, ignoreOption(dataFaults), c.missingFileRisk(need).Next(fix))
+		risks.Add(c.Observer, ignoreOption(restorekit.DataFaults), c.missingFileRisk(need).Next(fix))
 	}
 	for _, fault := range faults {
-		risks.Add(c.Observer, ignoreOption(dataFaults), faultRisk(fault).Next(fix))
+		risks.Add(c.Observer, ignoreOption(restorekit.DataFaults), faultRisk(fault).Next(fix))
 	}
 	return risks.Settle(c.Target)
 }

@@ -18,11 +18,12 @@ import (
 	"github.com/pgrun/pgrun/internal/pg/walindex"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/locales"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
-	"github.com/pgrun/pgrun/roles/internal/procedure/clone"
 	"github.com/pgrun/pgrun/roles/internal/program"
+	"github.com/pgrun/pgrun/roles/internal/state/clonestate"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -30,13 +31,13 @@ import (
 // cloneCopy makes the copy on the leader, while the cluster stays up. Its server is inert.
 type cloneCopy struct {
 	*cloneJob
-	result      clone.State
+	result      clonestate.State
 	keptServers []string // foreign servers that stay reachable
 }
 
 // prepareClone makes the copy. Its units read through the run's tunnel, so they are stopped and never joined.
 func (c *cloneJob) prepareClone(ctx context.Context) error {
-	if FindLeader(ctx, c, c.View) != c.Host.Name {
+	if restorekit.FindLeader(ctx, c, c.View) != c.Host.Name {
 		return c.Ensure(ctx, c.removeMarkers()...)
 	}
 	if err := c.Ensure(ctx, c.stopUnitsStep(), removeMarker(c.markerPath(clonedMarker))); err != nil {
@@ -49,7 +50,7 @@ func (c *cloneJob) prepareClone(ctx context.Context) error {
 	c.isFirstClone = mark == ""
 	p := &cloneCopy{
 		cloneJob: c, keptServers: listKept(c.View),
-		result: clone.State{Host: c.Host.Name, From: c.source, Target: c.target.text, Began: time.Now()},
+		result: clonestate.State{Host: c.Host.Name, From: c.source, Target: c.target.text, Began: time.Now()},
 	}
 	err := runInOrder(ctx, c.chooseSourceBackup, p.recoverCopy, p.generateLocales, func(ctx context.Context) error {
 		return c.Ensure(ctx,
@@ -229,7 +230,7 @@ func (p *cloneCopy) startCopy(ctx context.Context, h modules.Host) error {
 // Gauge: the replay.
 func (p *cloneCopy) awaitCopy(ctx context.Context, h modules.Host) error {
 	ready := func(ctx context.Context, r modules.Reader) (string, error) {
-		unit, err := r.Unit(ctx, recoveryUnit+".service")
+		unit, err := r.Unit(ctx, restorekit.RecoveryUnit+".service")
 		if err != nil {
 			return "", err
 		}
@@ -245,12 +246,13 @@ func (p *cloneCopy) awaitCopy(ctx context.Context, h modules.Host) error {
 	}
 	return explainCopyServer(ctx, h, modules.Wait(ctx, h, modules.Until{
 		Name: "the copy accepts writes", Deadline: gauge.Standstill, Met: ready,
-		Failed: newGauge(p.server.Bin, p.restoredDir()).reportReplay,
+		Failed: restorekit.NewGauge(p.server.Bin, p.restoredDir()).ReportReplay,
 	}))
 }
 
 func explainCopyServer(ctx context.Context, h modules.Host, err error) error {
-	return modules.Hint(journald.WithQuote(ctx, h, recoveryUnit, err), "the cluster has not been touched; run this again")
+	return modules.Hint(journald.WithQuote(ctx, h, restorekit.RecoveryUnit, err),
+		"the cluster has not been touched; run this again")
 }
 
 // missingLocale matches the error of a database that does not open.

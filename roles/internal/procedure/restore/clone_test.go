@@ -9,7 +9,8 @@ import (
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/roles/internal/procedure/clone"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
+	"github.com/pgrun/pgrun/roles/internal/state/clonestate"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -27,7 +28,7 @@ func (e directEngine) Ensure(ctx context.Context, m modules.Module) error {
 	return change.Apply(ctx, e.host)
 }
 
-func cloneOn(d *disks, state *clone.State) *cloneJob {
+func cloneOn(d *disks, state *clonestate.State) *cloneJob {
 	d.j.Cluster, d.j.source = "staging", "orders"
 	d.j.Target = runner.NewTarget(d.j.Observer, directEngine{host: d}, false, time.Second)
 	return &cloneJob{job: d.j, state: state}
@@ -46,7 +47,7 @@ func TestCloneOverwritesOnlyAnEmptyClusterOrAClone(t *testing.T) {
 	} {
 		d := twoClusters(t)
 		c := cloneOn(d, nil)
-		c.request = ParseRequest(map[string]string{"consent": x.consent})
+		c.request = restorekit.ParseRequest(map[string]string{"consent": x.consent})
 		d.Answer(func(command modules.Command) (string, error) {
 			switch script := string(command.Stdin); {
 			case strings.Contains(script, readCloneMark):
@@ -69,13 +70,13 @@ func TestCloneOverwritesOnlyAnEmptyClusterOrAClone(t *testing.T) {
 
 func TestCloneDeletesOnlyTheReplacedData(t *testing.T) {
 	for name, x := range map[string]struct {
-		state                   *clone.State
+		state                   *clonestate.State
 		running, fails, deleted bool
 	}{
 		"no procedure":              {fails: true},
-		"a member lacks the copy":   {state: &clone.State{Replaced: true}},
-		"a server runs on it":       {state: &clone.State{Followed: true}, running: true, fails: true},
-		"all members have the copy": {state: &clone.State{Followed: true}, deleted: true},
+		"a member lacks the copy":   {state: &clonestate.State{Replaced: true}},
+		"a server runs on it":       {state: &clonestate.State{Followed: true}, running: true, fails: true},
+		"all members have the copy": {state: &clonestate.State{Followed: true}, deleted: true},
 	} {
 		d := twoClusters(t)
 		c := cloneOn(d, x.state)
@@ -91,7 +92,7 @@ func TestCloneDeletesOnlyTheReplacedData(t *testing.T) {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
-		d.wantConsistent("", "data"+restoredSuffix)
+		d.wantConsistent("", "data"+restorekit.RestoredSuffix)
 		for _, dir := range []string{pgdata, c.wal, "/ts/both", "/ts/former"} {
 			if kept, _ := hasEntries(t.Context(), d, c.plan.Former(dir)); kept == x.deleted {
 				t.Errorf("%s: the old %s is kept: %t", name, dir, kept)

@@ -6,32 +6,20 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
-	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // promoteAction is the recovery target action of a copy, which then accepts writes.
 const promoteAction = "promote"
 
-// Copy describes the source of a point-in-time copy that runs next to the cluster.
-type Copy struct {
-	From    repo.Backup
-	Major   int      // the backup's PostgreSQL version, or 0 if unknown
-	Moment  string   // the target in human-readable form
-	Options []string // pgBackRest's options
-	// Unreached is the advice for when all WAL was replayed without reaching the target.
-	Unreached string
-	// Damage is a warning about page checksum errors, or "".
-	Damage string
-}
-
 // CopyVariables returns the variables of restore-copy.yml, which set the recovery target or delete the copy.
 func CopyVariables() []runner.Variable {
 	end := runner.Variable{Name: "end", Form: "true", What: "true, to stop the copy and delete it",
-		Valid: acceptOnly("true", "leave the variable out to make a copy")}
+		Valid: restorekit.AcceptOnly("true", "leave the variable out to make a copy")}
 	consent := runner.OptionalConsent()
 	consent.When = end.Name
-	return append(Targets(), end, consent)
+	return append(restorekit.Targets(), end, consent)
 }
 
 // CheckCopyable refuses a target that cannot be restored, before anything is copied. It also makes the leader archive
@@ -54,7 +42,7 @@ func CheckCopyable(ctx context.Context, t *runner.Target) error {
 	if err := runInOrder(ctx, j.refuseFutureLSN, j.refuseAmbiguousPath); err != nil {
 		return err
 	}
-	if FindLeader(ctx, t, t.View) != t.Host.Name {
+	if restorekit.FindLeader(ctx, t, t.View) != t.Host.Name {
 		return nil
 	}
 	return j.archiveCurrentWAL(ctx)
@@ -80,44 +68,34 @@ func (j *job) refuseAmbiguousPath(ctx context.Context) error {
 }
 
 // DescribeCopy returns what the variables alone say about a copy.
-func DescribeCopy(o *runner.Observer) (Copy, error) {
+func DescribeCopy(o *runner.Observer) (restorekit.Copy, error) {
 	t, err := targetOf(o.Given)
-	return Copy{Moment: t.text, Unreached: t.unreachedAdvice("Run this again")}, err
+	return restorekit.Copy{Moment: t.text, Unreached: t.unreachedAdvice("Run this again")}, err
 }
 
 // CopyOf chooses the backup that leads to the target.
-func CopyOf(ctx context.Context, o *runner.Observer) (Copy, error) { return chooseCopy(ctx, o, true) }
+func CopyOf(ctx context.Context, o *runner.Observer) (restorekit.Copy, error) {
+	return chooseCopy(ctx, o, true)
+}
 
-func chooseCopy(ctx context.Context, o *runner.Observer, listsWAL bool) (Copy, error) {
+func chooseCopy(ctx context.Context, o *runner.Observer, listsWAL bool) (restorekit.Copy, error) {
 	t, err := targetOf(o.Given)
 	if err != nil {
-		return Copy{}, err
+		return restorekit.Copy{}, err
 	}
 	has, err := repo.Read(ctx, o, repo.Of(o.View))
 	if err != nil {
-		return Copy{}, err
+		return restorekit.Copy{}, err
 	}
 	from, err := t.bestBackup(ctx, o, repo.Of(o.View), has)
 	if err != nil {
-		return Copy{}, err
+		return restorekit.Copy{}, err
 	}
 	if listsWAL {
 		err = t.refuseGap(ctx, o, repo.Of(o.View), has, from)
 	}
-	return Copy{
+	return restorekit.Copy{
 		From: from, Major: has.Major(from), Moment: t.text, Options: t.restoreOptions(from, promoteAction),
 		Unreached: t.unreachedAdvice("Run this again"), Damage: t.damageWarning(has, from),
 	}, err
-}
-
-// RefuseFull refuses if the disk that holds dir lacks room for both the point-in-time copy and the next backup.
-func (c Copy) RefuseFull(ctx context.Context, r modules.Reader, dir string) error {
-	free, err := freeBytesAt(ctx, r, dir)
-	need := c.From.Info.Size + c.From.Info.Size/10 + c.From.Info.Repository.Size + 1e9
-	if err != nil || free >= need {
-		return err
-	}
-	return runner.Refusing("the backup host has too little disk space for the copy").
-		Because("the copy and the next backup need %s, but only %s are free in %s", repo.Size(need), repo.Size(free), dir).
-		Next("make room, or attach a bigger disk")
 }

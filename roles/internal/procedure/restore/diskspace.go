@@ -10,16 +10,12 @@ import (
 	"slices"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/quote"
-	"github.com/pgrun/pgrun/internal/fault"
-	"github.com/pgrun/pgrun/internal/host/diskfree"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/cluster"
-	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -91,7 +87,7 @@ func (j *job) whyNotReplaceable(ctx context.Context, dir string) (string, error)
 // refuseDeletion refuses to delete the replicas' data while there is no leader, since a replica may have the newest
 // data.
 func (j *job) refuseDeletion(ctx context.Context) error {
-	if !j.request.deletesReplicaData || j.plan != nil || FindLeader(ctx, j, j.View) != "" {
+	if !j.request.DeletesReplicaData || j.plan != nil || restorekit.FindLeader(ctx, j, j.View) != "" {
 		return nil
 	}
 	return runner.Refusing("-e keep=leader cannot be used while there is no leader").
@@ -115,7 +111,7 @@ func (j *job) refuseFull(ctx context.Context) error {
 		return err
 	case host == j.Host.Name:
 		return full.Next(advice)
-	case j.request.deletesReplicaData:
+	case j.request.DeletesReplicaData:
 		return nil
 	}
 	return full.Next(advice).Next("or, to delete the replicas' old data, add -e keep=leader")
@@ -132,7 +128,7 @@ func (j *job) checkRoom(ctx context.Context) error {
 		return err
 	}
 	for _, d := range disks {
-		free, err := freeBytesAt(ctx, j, d.dir)
+		free, err := restorekit.FreeBytesAt(ctx, j, d.dir)
 		if err != nil {
 			return err
 		}
@@ -230,68 +226,4 @@ func diskAt(ctx context.Context, r modules.Reader, dir string) (diskUsage, error
 		return diskUsage{}, err
 	}
 	return diskUsage{dir: dir, device: strings.TrimSpace(string(result.Stdout))}, nil
-}
-
-// freeBytesAt returns the free space on the disk that holds a directory.
-func freeBytesAt(ctx context.Context, r modules.Reader, dir string) (int64, error) {
-	df := diskfree.Of(dir, diskfree.Free)
-	result, err := r.Query(ctx, modules.Command{Argv: df.Argv()})
-	if err != nil {
-		return 0, err
-	}
-	disks, err := df.Parse(string(result.Stdout))
-	if err != nil {
-		return 0, err
-	}
-	return disks[0].Free, nil
-}
-
-// maxOldDataAge is the age at which the old data that a restore moved aside has probably been forgotten.
-const maxOldDataAge = 7 * 24 * time.Hour
-
-// FindLeftovers is Leftovers for the status.
-func FindLeftovers(ctx context.Context, o *runner.Observer) (faults []runner.Finding, err error) {
-	pg, major := runner.Section[*postgres.Role](o.View), runner.Section[*cluster.Role](o.View).PostgresVersion
-	paths := pg.Paths(major, o.Cluster)
-	used, err := postgres.TablespacesOf(ctx, o, paths.Data)
-	if err != nil {
-		return nil, err
-	}
-	dirs := slices.Concat([]string{paths.Data, paths.WAL}, pg.Locations(), used)
-	slices.Sort(dirs)
-	for _, dir := range slices.DeleteFunc(slices.Compact(dirs), func(dir string) bool { return dir == "" }) {
-		found, err := leftoversOf(ctx, o, dir)
-		if err != nil {
-			return nil, err
-		}
-		faults = append(faults, found...)
-	}
-	return faults, nil
-}
-
-func leftoversOf(ctx context.Context, o *runner.Observer, data string) (faults []runner.Finding, err error) {
-	names, err := o.ReadDir(ctx, path.Dir(data))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	for _, name := range names {
-		began, former := strings.CutPrefix(name, path.Base(data)+".before-")
-		at, err := time.Parse("20060102-150405", began)
-		dir := path.Join(path.Dir(data), name)
-		f := runner.Finding{Code: fault.RestoreLeftover, Object: dir}
-		switch {
-		case former && err == nil && time.Since(at) > maxOldDataAge:
-			faults = append(faults, f.Cure("the old data from before a restore still takes up disk space",
-				advice.Say("delete the directory when it is no longer needed")).
-				Explain("The directory %s has the data from before the restore of %s.", dir, at.Format(time.DateOnly)))
-		// If etcd is unreachable, a restore may still need this directory.
-		case dir == data+".restored" && restorestate.Look(ctx, o.Get, o.View) == nil:
-			faults = append(faults, f.Cure(dir+" is left over from an abandoned restore",
-				advice.Say("to delete the directory, ").Run("restore-undo.yml")))
-		}
-	}
-	return faults, nil
 }

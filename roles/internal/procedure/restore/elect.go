@@ -14,9 +14,10 @@ import (
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
-	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
+	"github.com/pgrun/pgrun/roles/internal/state/restorestate"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -124,7 +125,7 @@ func (j *job) awaitElection(ctx context.Context) error {
 
 // isLeaderless reports whether the restoring host is permanently lost and no other member has taken over.
 func (j *job) isLeaderless(ctx context.Context) bool {
-	return j.plan.Orphaned(j.View) && FindLeader(ctx, j, j.View) == ""
+	return j.plan.Orphaned(j.View) && restorekit.FindLeader(ctx, j, j.View) == ""
 }
 
 // firstToStart returns the member that starts before the others.

@@ -1,10 +1,5 @@
 package restore
 
-// The WAL (with postgres.wal_dir) and the tablespaces are in external directories, which the data directory links to.
-// Each is treated like the data directory: it is restored to DIR.restored, and the old one is kept as DIR.before-TIME.
-// A restore deletes only directories with one of these suffixes, and never follows a link when deleting. A link left by
-// an interrupted run therefore cannot cause data loss.
-
 import (
 	"cmp"
 	"context"
@@ -16,12 +11,11 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 	"github.com/pgrun/pgrun/roles/internal/deletion"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
-
-const restoredSuffix = ".restored"
 
 var restoreSuffixes = regexp.MustCompile(`\.(restored|before-\d{8}-\d{6})$`)
 
@@ -244,7 +238,7 @@ func (j *job) activateExternalDirs(ctx context.Context, h modules.Host) error {
 	for _, link := range links {
 		dir := livePath(link.Target)
 		if has, err := hasEntries(ctx, h, dir); err != nil || !has {
-			return cmp.Or(err, refuseLostCopy(dir+restoredSuffix))
+			return cmp.Or(err, refuseLostCopy(dir+restorekit.RestoredSuffix))
 		}
 		if err := retargetLink(ctx, h, link, dir); err != nil {
 			return err
@@ -256,12 +250,12 @@ func (j *job) activateExternalDirs(ctx context.Context, h modules.Host) error {
 // activateDir renames DIR.restored to DIR. If DIR.restored is empty, the restored data does not have that tablespace,
 // and the empty directory is just removed.
 func (j *job) activateDir(ctx context.Context, h modules.Host, dir string) error {
-	has, err := hasEntries(ctx, h, dir+restoredSuffix)
+	has, err := hasEntries(ctx, h, dir+restorekit.RestoredSuffix)
 	if err != nil {
 		return err
 	}
 	if !has {
-		return h.Remove(ctx, dir+restoredSuffix)
+		return h.Remove(ctx, dir+restorekit.RestoredSuffix)
 	}
 	if err := j.vacateDir(ctx, h, dir); err != nil {
 		return err
@@ -269,7 +263,7 @@ func (j *job) activateDir(ctx context.Context, h modules.Host, dir string) error
 	if err := h.Remove(ctx, dir); err != nil {
 		return err
 	}
-	return moveDir(ctx, h, dir+restoredSuffix, dir)
+	return moveDir(ctx, h, dir+restorekit.RestoredSuffix, dir)
 }
 
 // rollBackExternalDirs moves the old WAL and tablespace directories back into place. It runs before the data directory
@@ -344,7 +338,7 @@ func (j *job) clearNewTablespace(ctx context.Context, h modules.Host, dir string
 
 // holdsRestoredTablespace reports whether a directory holds a restored tablespace and nothing else.
 func holdsRestoredTablespace(ctx context.Context, r modules.Reader, dir string) (bool, error) {
-	if has, err := hasEntries(ctx, r, dir+restoredSuffix); err != nil || has {
+	if has, err := hasEntries(ctx, r, dir+restorekit.RestoredSuffix); err != nil || has {
 		return false, err
 	}
 	names, err := r.ReadDir(ctx, dir)
@@ -363,10 +357,10 @@ func deactivateDir(ctx context.Context, h modules.Host, dir string) error {
 	if !has {
 		return h.Remove(ctx, dir)
 	}
-	if err := removeAll(ctx, h, dir+restoredSuffix); err != nil {
+	if err := removeAll(ctx, h, dir+restorekit.RestoredSuffix); err != nil {
 		return err
 	}
-	return moveDir(ctx, h, dir, dir+restoredSuffix)
+	return moveDir(ctx, h, dir, dir+restorekit.RestoredSuffix)
 }
 
 // oldExternalDirList lists the old WAL and tablespace directories for a message.

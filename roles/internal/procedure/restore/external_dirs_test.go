@@ -10,7 +10,8 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
+	"github.com/pgrun/pgrun/roles/internal/state/restorestate"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -36,7 +37,7 @@ func twoClusters(t *testing.T) *disks {
 		server: postgres.Server{Data: pgdata}, wal: "/wal/17/orders", locations: []string{"/ts/both", "/ts/unused"},
 		plan: &restorestate.Plan{Began: time.Date(2026, 11, 20, 10, 0, 0, 0, time.UTC)},
 	}
-	for suffix, own := range map[string]string{"": "/ts/former", restoredSuffix: "/ts/new"} {
+	for suffix, own := range map[string]string{"": "/ts/former", restorekit.RestoredSuffix: "/ts/new"} {
 		d.Put(pgdata+suffix+"/whose", "data"+suffix)
 		for link, dir := range map[string]string{"pg_wal": d.j.wal, "pg_tblspc/1": "/ts/both", "pg_tblspc/2": own} {
 			d.Put(dir+suffix+"/PG_17", "data"+suffix)
@@ -167,7 +168,7 @@ func TestInterruptedUndoLosesNothing(t *testing.T) {
 			d.runStep(d.j.discardStep(), -1)
 			d.wantConsistent("", "data")
 			d.wantEmpty("/ts/new", "/ts/unused")
-			if tree := strings.Join(d.Tree("/"), "\n"); strings.Contains(tree, restoredSuffix) ||
+			if tree := strings.Join(d.Tree("/"), "\n"); strings.Contains(tree, restorekit.RestoredSuffix) ||
 				strings.Contains(tree, ".before-") {
 				t.Fatalf("cut after %d and %d commands, this is left:\n%s", n, m, tree)
 			}

@@ -7,15 +7,15 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/gauge"
-	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
+	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/internal/member/memberwatch"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
-	"github.com/pgrun/pgrun/roles/internal/procedure/census"
-	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
+	"github.com/pgrun/pgrun/roles/internal/state/restorestate"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -122,7 +122,7 @@ func (c *replicaCopy) cleanUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if kept != nil && c.request.deletesReplicaData {
+	if kept != nil && c.request.DeletesReplicaData {
 		if err := c.Ensure(ctx, c.waitForLeader(), c.moveOrDeleteOldData()); err != nil { // which now only deletes
 			return err
 		}
@@ -149,11 +149,6 @@ func (j *job) waitForLeader() modules.Until {
 	return patronikit.For(j.Target).UntilLeader("the cluster has a leader", patronikit.AcceptsWrites)
 }
 
-// FindLeader returns the member whose server accepts writes, or "" if there is none.
-func FindLeader(ctx context.Context, r modules.Reader, v *runner.View) string {
-	return patronikit.FindLeader(rest.TakeSnapshot(ctx, r, v.Group("postgres")), patronikit.AcceptsWrites)
-}
-
 // moveOrDeleteOldData moves the old data aside, or deletes it if the operator passed -e keep=leader.
 func (j *job) moveOrDeleteOldData() modules.Module {
 	former := j.plan.Former(j.server.Data)
@@ -163,7 +158,7 @@ func (j *job) moveOrDeleteOldData() modules.Module {
 			return nil, err
 		}
 		kept, err := modules.Lookup(ctx, r, former)
-		if err != nil || present == nil && (kept == nil || !j.request.deletesReplicaData) {
+		if err != nil || present == nil && (kept == nil || !j.request.DeletesReplicaData) {
 			return nil, err
 		}
 		apply := func(ctx context.Context, h modules.Host) error {
@@ -172,7 +167,7 @@ func (j *job) moveOrDeleteOldData() modules.Module {
 					return err
 				}
 			}
-			if !j.request.deletesReplicaData {
+			if !j.request.DeletesReplicaData {
 				return nil
 			}
 			return j.deleteOldData(ctx, h)
@@ -181,7 +176,7 @@ func (j *job) moveOrDeleteOldData() modules.Module {
 			Label:   modules.Verb("move").Of("the old data to " + former),
 			Summary: "moved to " + former, Deadline: gauge.Deadline, Apply: apply,
 		}
-		if j.request.deletesReplicaData {
+		if j.request.DeletesReplicaData {
 			change.Label = modules.Verb("delete").Of("the old data").Because(j.plan.Host + " keeps its old data")
 			change.Summary = "deleted: " + j.plan.Host + " keeps its own"
 		}
@@ -228,7 +223,7 @@ func (j *job) writeFollowed(ctx context.Context) error {
 	t.Report("the cluster has the data of "+j.plan.Target, 0)
 	j.reportRoles(roles)
 	hosts := "the database hosts"
-	if j.request.deletesReplicaData {
+	if j.request.DeletesReplicaData {
 		hosts = j.plan.Host
 	}
 	t.Warn("the old data is in %s on %s: delete it when it is no longer needed", former+j.oldExternalDirList(ctx), hosts)
@@ -243,7 +238,7 @@ func (j *job) lacksOnlyBackup(ctx context.Context) (bool, error) {
 	}
 	earlier := fmt.Sprintf("the run that restored the cluster on %s (%s) did not finish",
 		j.plan.Began.UTC().Format(time.DateOnly), j.plan.Target)
-	if FindLeader(ctx, j, j.View) == "" {
+	if restorekit.FindLeader(ctx, j, j.View) == "" {
 		return true, runner.Refusing("the cluster has no leader after an earlier restore").
 			Because("%s. At this stage restore-undo.yml changes no data", earlier).
 			Next("to restore the cluster again, first run `pgrun restore-undo.yml`").Next("then run this again")
@@ -275,7 +270,8 @@ func (j *job) removeMarkers() []modules.Module {
 	for _, stage := range []string{
 		replicaMarker, verifiedMarker, forkedMarker, forkedMarker + pendingSuffix, rolesMarker, rolesResultMarker,
 		"copied", "replayed", "promoted", "get-wal", ownerStoppedMarker, clonedMarker, sourceMarker, promotingMarker,
-		caughtUpMarker, extentMarker, "copied" + pendingSuffix, "replayed" + pendingSuffix, caughtUpMarker + pendingSuffix,
+		caughtUpMarker, restorekit.ExtentMarker, "copied" + pendingSuffix, "replayed" + pendingSuffix,
+		caughtUpMarker + pendingSuffix,
 	} {
 		marks = append(marks, removeMarker(j.markerPath(stage)))
 	}

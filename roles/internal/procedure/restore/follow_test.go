@@ -3,12 +3,14 @@ package restore
 import (
 	"strings"
 	"testing"
+
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 )
 
 // Only this value deletes data.
 func TestOnlyKeepLeaderDeletesReplicaData(t *testing.T) {
 	for value, want := range map[string]bool{"leader": true, "": false, "all": false, "Leader": false} {
-		if got := ParseRequest(map[string]string{"keep": value}).deletesReplicaData; got != want {
+		if got := restorekit.ParseRequest(map[string]string{"keep": value}).DeletesReplicaData; got != want {
 			t.Errorf("keep=%s deletes: %t", value, got)
 		}
 	}
@@ -33,9 +35,9 @@ func TestKeepLeaderDeletesOnlyTheOldData(t *testing.T) {
 	for _, hasCopy := range []bool{true, false} {
 		for n, ended := 0, false; !ended; n++ {
 			d := twoClusters(t)
-			d.j.request.deletesReplicaData = true
+			d.j.request.DeletesReplicaData = true
 			d.Put(earlier, "an earlier restore's")
-			suffix := restoredSuffix
+			suffix := restorekit.RestoredSuffix
 			if hasCopy {
 				suffix = ""
 				d.runStep(d.j.swapStep(), -1)
@@ -44,7 +46,7 @@ func TestKeepLeaderDeletesOnlyTheOldData(t *testing.T) {
 			if ended = d.runStep(d.j.moveOrDeleteOldData(), n); !ended {
 				d.runStep(d.j.moveOrDeleteOldData(), -1)
 			}
-			d.wantConsistent(suffix, "data"+restoredSuffix)
+			d.wantConsistent(suffix, "data"+restorekit.RestoredSuffix)
 			tree := strings.Join(d.Tree("/"), "\n")
 			if strings.Contains(tree, d.j.plan.Former("")) || d.Content(earlier) == "" {
 				t.Fatalf("with a copy: %t; after an interruption at command %d, this is left:\n%s", hasCopy, n, tree)
@@ -55,7 +57,7 @@ func TestKeepLeaderDeletesOnlyTheOldData(t *testing.T) {
 
 func TestOldDataOfARunningServerStays(t *testing.T) {
 	d := twoClusters(t)
-	d.j.request.deletesReplicaData = true
+	d.j.request.DeletesReplicaData = true
 	d.Put(pgdata+"/postmaster.pid", "4711\n")
 	d.Put("/proc/4711/comm", "postgres\n")
 	change, err := d.j.moveOrDeleteOldData().Check(t.Context(), d)
@@ -71,7 +73,7 @@ func TestOldDataOfARunningServerStays(t *testing.T) {
 func TestCleanUpNeverTouchesTheLiveData(t *testing.T) {
 	d := twoClusters(t)
 	c := &replicaCopy{job: cloneOn(d, nil).job}
-	c.request.deletesReplicaData = true
+	c.request.DeletesReplicaData = true
 	if err := c.cleanUp(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -17,11 +17,6 @@ import (
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
-// GetWAL is the script that reads the archive for a restored server. It needs pgrun's binary on the host.
-//
-//nolint:gochecknoglobals // the public API has it as a variable
-var GetWAL = "#!/bin/sh\n" + archive.Crash + " exec " + program.Line(archive.GetWAL(), `"$@"`) + "\n"
-
 // restoreCommand returns the restore_command that the restored server uses until Patroni sets its own. The pgrun binary
 // must be installed on the host.
 func (j *job) restoreCommand() string {

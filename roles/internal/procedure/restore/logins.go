@@ -9,8 +9,8 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/internal/pgtext"
-	"github.com/pgrun/pgrun/roles/internal/procedure/census"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
@@ -131,7 +131,7 @@ func (t target) hasNewestRoles() bool {
 func (j *job) announceRoles(ctx context.Context) {
 	switch isRunning, _ := isServerRunning(ctx, j, j.server.Data); {
 	case j.target.hasNewestRoles():
-	case j.request.keepsRestoredRoles:
+	case j.request.KeepsRestoredRoles:
 		j.Plan(0, "roles get the passwords and attributes of the target, so logins that were revoked since work again")
 	case isRunning && !j.isOtherCluster:
 		j.Plan(0, "roles keep their present passwords and attributes; one that no longer exists comes back without LOGIN")
@@ -144,7 +144,7 @@ func (j *job) announceRoles(ctx context.Context) {
 // those are unknown, a restore to an earlier moment locks all roles.
 func (j *job) carryOverRoles(ctx context.Context, h modules.Host) error {
 	// A clone keeps none of the source's passwords, and with all of the leader's WAL the roles are the present ones.
-	if j.request.keepsRestoredRoles || j.source != "" || j.needsAllWAL() {
+	if j.request.KeepsRestoredRoles || j.source != "" || j.needsAllWAL() {
 		return nil
 	}
 	saved, err := j.loadRoles(ctx, h)

@@ -11,6 +11,7 @@ import (
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/backups/owner"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -45,7 +46,8 @@ func (j *job) otherCluster(ctx context.Context) (*owner.Cluster, error) {
 	}
 	other := &owner.Cluster{
 		Hosts: owner.ExcludeMembers(j.View, hosts), Replaced: j.plan.Began,
-		IsLost: ignoreOption(formerHosts).IsGiven(j.Observer), Override: "run this again with -e ignore=" + formerHosts,
+		IsLost: ignoreOption(restorekit.FormerHosts).IsGiven(j.Observer), Override: "run this again with -e ignore=" +
+			restorekit.FormerHosts,
 	}
 	if system, err := strconv.ParseUint(present, 10, 64); err == nil {
 		other.Replaced = time.Unix(int64(system>>32), 0) // initdb stores its start time in the high bits
@@ -147,7 +149,7 @@ func (j *job) recheckOtherCluster(ctx context.Context, risks *override.Risks) er
 
 func (j *job) addFormerHosts(risks *override.Risks, risk *advice.Problem) {
 	if risk != nil {
-		risks.Add(j.Observer, ignoreOption(formerHosts), risk.Next(abandonAdvice))
+		risks.Add(j.Observer, ignoreOption(restorekit.FormerHosts), risk.Next(abandonAdvice))
 	}
 }
 

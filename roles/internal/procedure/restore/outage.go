@@ -10,6 +10,7 @@ import (
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -102,7 +103,7 @@ FROM pg_catalog.pg_stat_progress_basebackup;
 //
 // Gauge: the copy that is furthest, and then the replicas' recovery.
 func (j *job) awaitSyncReplica(ctx context.Context) error {
-	if !j.isStrict(ctx, j) || FindLeader(ctx, j, j.View) != j.Host.Name {
+	if !j.isStrict(ctx, j) || restorekit.FindLeader(ctx, j, j.View) != j.Host.Name {
 		return nil
 	}
 	met := func(ctx context.Context, r modules.Reader) (string, error) {

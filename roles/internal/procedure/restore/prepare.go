@@ -13,9 +13,10 @@ import (
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/backups/options"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 	jobs "github.com/pgrun/pgrun/roles/internal/job"
-	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
 	"github.com/pgrun/pgrun/roles/internal/program"
+	"github.com/pgrun/pgrun/roles/internal/state/restorestate"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -68,7 +69,7 @@ func (j *job) prepareCopy(ctx context.Context) error {
 		return err
 	}
 	steps := []modules.Module{j.saveCurrentCensus(), j.saveRoles()}
-	if j.target.kind != "default" && !j.isOtherCluster && FindLeader(ctx, j, j.View) != "" {
+	if j.target.kind != "default" && !j.isOtherCluster && restorekit.FindLeader(ctx, j, j.View) != "" {
 		steps = append(steps, j.previewStep())
 	}
 	if err := j.Ensure(ctx, steps...); err != nil {
@@ -102,7 +103,7 @@ func (j *job) createPlan() modules.Module {
 			return nil, nil
 		}
 		plan := restorestate.Plan{Host: j.Host.Name, Target: j.target.text, Began: time.Now(),
-			To: j.target.identicalUntil(j.from), Led: FindLeader(ctx, r, j.View) == j.Host.Name}
+			To: j.target.identicalUntil(j.from), Led: restorekit.FindLeader(ctx, r, j.View) == j.Host.Name}
 		shown := plan.Target
 		if name, isNamed := strings.CutPrefix(shown, "name "); isNamed {
 			shown = `the restore point "` + name + `"`
@@ -157,8 +158,8 @@ func (j *job) copyBackup(ctx context.Context) error {
 
 func (j *job) newCopy() *stage {
 	return j.newStage(jobs.Job{
-		Unit: copyUnit, Name: "the backup is copied", What: "the copy of the backup",
-		Gauge: newGauge(j.server.Bin, j.restoredDir()).readCopy,
+		Unit: restorekit.CopyUnit, Name: "the backup is copied", What: "the copy of the backup",
+		Gauge: restorekit.NewGauge(j.server.Bin, j.restoredDir()).ReadCopy,
 	}, "copied", j.explainCopy)
 }
 
@@ -196,7 +197,7 @@ func (j *job) launchCopy(ctx context.Context, h modules.Host, s *stage) error {
 	if err != nil {
 		return err
 	}
-	size := extent{To: j.from.Info.Size}
+	size := restorekit.Extent{To: j.from.Info.Size}
 	if resumes, _ := hasEntries(ctx, h, j.restoredDir()); !resumes {
 		size.Began = time.Now()
 	}

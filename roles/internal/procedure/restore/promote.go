@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/slotgap"
@@ -39,8 +40,8 @@ func (j *job) promoteRestored(ctx context.Context) error {
 	}
 	return j.Ensure(ctx,
 		j.unlessMarked("promoted", "server on the restored data", modules.Change{
-			Label:   modules.VerbStart.Of("PostgreSQL on the restored data, in " + recoveryUnit),
-			Summary: "it runs in " + recoveryUnit, Deadline: gauge.Deadline, Apply: j.launchPromotion,
+			Label:   modules.VerbStart.Of("PostgreSQL on the restored data, in " + restorekit.RecoveryUnit),
+			Summary: "it runs in " + restorekit.RecoveryUnit, Deadline: gauge.Deadline, Apply: j.launchPromotion,
 		}),
 		j.unlessMarked("promoted", "the last WAL is replayed", modules.Change{
 			Label:   modules.VerbWait.Of("for the recovery to reach " + j.target.text),
@@ -55,7 +56,7 @@ func (j *job) launchPromotion(ctx context.Context, h modules.Host) error {
 	if err != nil {
 		return err
 	}
-	unit, err := h.Unit(ctx, recoveryUnit)
+	unit, err := h.Unit(ctx, restorekit.RecoveryUnit)
 	if err != nil {
 		return err
 	}
@@ -89,7 +90,7 @@ func (j *job) endOfRecovery(apply func(context.Context, modules.Host) error) mod
 // startPromotion starts the server that begins a new timeline in a data directory, with additional settings.
 func (j *job) startPromotion(ctx context.Context, h modules.Host, data string, more inert.Settings) error {
 	err := j.startIsolated(ctx, h, data, j.promotionSettings().With(more))
-	return modules.Hint(journald.WithQuote(ctx, h, recoveryUnit, err), rollbackAdvice)
+	return modules.Hint(journald.WithQuote(ctx, h, restorekit.RecoveryUnit, err), rollbackAdvice)
 }
 
 // completeRecovery prepares that server's data for Patroni, and stops it.
@@ -135,7 +136,8 @@ func (j *job) startIsolated(ctx context.Context, h modules.Host, data string, ba
 		return err
 	}
 	unit := []string{
-		"systemd-run", "--quiet", "--collect", "--unit=" + recoveryUnit, "--description=PostgreSQL ends its recovery",
+		"systemd-run", "--quiet", "--collect", "--unit=" + restorekit.RecoveryUnit,
+		"--description=PostgreSQL ends its recovery",
 		"--uid=" + postgres.Superuser, "--gid=" + postgres.Superuser, "--property=Type=notify",
 		"--property=TimeoutStartSec=infinity", "--property=TimeoutStopSec=infinity", "--property=KillSignal=SIGINT",
 	}
@@ -201,12 +203,12 @@ func (j *job) serverIn(data string) postgres.Server {
 func (j *job) waitRecoveryEnd(data string) modules.Until {
 	alone := j.serverIn(data)
 	return modules.Until{Name: "the recovery has ended", Deadline: gauge.Standstill,
-		Failed: newGauge(j.server.Bin, data).reportReplay,
+		Failed: restorekit.NewGauge(j.server.Bin, data).ReportReplay,
 		Met: func(ctx context.Context, r modules.Reader) (string, error) {
-			if unit, err := r.Unit(ctx, recoveryUnit+".service"); err != nil || !unit.Running() {
+			if unit, err := r.Unit(ctx, restorekit.RecoveryUnit+".service"); err != nil || !unit.Running() {
 				return "", modules.Hopeless(errors.Join(err, fmt.Errorf("the restored server exited before it was promoted; %s. "+
 					"If WAL could not be restored, the repository failed; running the same command again resumes the restore",
-					journald.Quote(ctx, r, recoveryUnit, journald.Recently()))))
+					journald.Quote(ctx, r, restorekit.RecoveryUnit, journald.Recently()))))
 			}
 			inRecovery := true
 			err := alone.Query(ctx, r, "postgres", readInRecovery, nil, &inRecovery)
@@ -321,7 +323,7 @@ func dropTablespacesExcept(ctx context.Context, h modules.Host, data string, kno
 		if slices.Contains(known, path.Base(link.Path)) {
 			continue
 		}
-		own := livePath(link.Target) + restoredSuffix
+		own := livePath(link.Target) + restorekit.RestoredSuffix
 		names, _ := h.ReadDir(ctx, own) // there may be none
 		for _, name := range names {
 			if strings.HasPrefix(name, "PG_") {

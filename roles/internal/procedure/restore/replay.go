@@ -2,7 +2,6 @@ package restore
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -16,9 +15,10 @@ import (
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 	jobs "github.com/pgrun/pgrun/roles/internal/job"
+	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
-	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -92,7 +92,7 @@ func (j *job) checkpointLeader(ctx context.Context) uint64 {
 	if j.currentLSN(ctx) == "" {
 		return 0
 	}
-	_ = j.attempt(ctx, procedure.Checkpoint(j.server)) // damaged data may be the reason for the restore
+	_ = j.attempt(ctx, patronikit.Checkpoint(j.server)) // damaged data may be the reason for the restore
 	return repo.Position(j.currentLSN(ctx))
 }
 
@@ -118,8 +118,8 @@ func (j *job) replayToLeader(ctx context.Context, written wal.LSN) error {
 
 func (j *job) newReplay(marker string) *stage {
 	return j.newStage(jobs.Job{
-		Unit: replayUnit, Name: "the WAL is replayed", What: "the replay of WAL",
-		Gauge: newGauge(j.server.Bin, j.restoredDir()).readReplay,
+		Unit: restorekit.ReplayUnit, Name: "the WAL is replayed", What: "the replay of WAL",
+		Gauge: restorekit.NewGauge(j.server.Bin, j.restoredDir()).ReadReplay,
 	}, marker, j.explainReplay)
 }
 
@@ -184,7 +184,7 @@ func (j *job) findStop(ctx context.Context, h modules.Host) (wal.LSN, error) {
 	result, err := pggauge.Activity{What: "search in the archive"}.Exec(ctx, h, modules.Command{
 		Argv: program.Argv(walscan.FindStop(), search.Args()...), User: postgres.Superuser, Env: j.repoClient().Env(),
 	})
-	if IsTargetUnreached(err) && j.hasSkippedArchiving {
+	if restorekit.IsTargetUnreached(err) && j.hasSkippedArchiving {
 		j.hasSkippedArchiving = false
 		if err := j.flushArchive(ctx, h); err != nil {
 			return 0, err
@@ -247,19 +247,12 @@ func (j *job) explainReplay(err error) error {
 	if j.source != "" {
 		unreached = j.target.unreachedAdvice("Run clone.yml")
 	}
-	if IsTargetUnreached(err) {
+	if restorekit.IsTargetUnreached(err) {
 		return modules.Hint(fmt.Errorf("the archive ended before %s", j.target.text),
 			"the cluster has not been touched, and %s", unreached)
 	}
 	return modules.Hint(err, "the cluster has not been touched; if WAL could not be restored because the repository "+
 		"failed, run this again; if the target was not reached, %s", unreached)
-}
-
-// IsTargetUnreached reports whether PostgreSQL exited because the archive does not contain the target.
-func IsTargetUnreached(err error) bool {
-	var exit *modules.ExitError
-	return errors.As(err, &exit) && (strings.Contains(exit.Stderr, walscan.ErrUnreached.Error()) ||
-		strings.Contains(exit.Stderr, "recovery ended before configured recovery target was reached"))
 }
 
 func (j *job) postgresArgv(data string, settings inert.Settings) []string {
@@ -276,16 +269,16 @@ func (j *job) mapExternalDirs(ctx context.Context, h modules.Host) (options []st
 	var wanted []string
 	for _, s := range spaces {
 		wanted = append(wanted, s.Location)
-		options = append(options, fmt.Sprintf("--tablespace-map=%d=%s", s.OID, s.Location+restoredSuffix))
+		options = append(options, fmt.Sprintf("--tablespace-map=%d=%s", s.OID, s.Location+restorekit.RestoredSuffix))
 	}
 	if j.wal != "" {
-		wanted, options = append(wanted, j.wal), append(options, "--link-map=pg_wal="+j.wal+restoredSuffix)
+		wanted, options = append(wanted, j.wal), append(options, "--link-map=pg_wal="+j.wal+restorekit.RestoredSuffix)
 	}
 	if err := j.clearRestoredDirs(ctx, h, wanted); err != nil {
 		return nil, err
 	}
 	for _, dir := range wanted {
-		if err := h.MakeDir(ctx, dir+restoredSuffix, dataDirAttributes()); err != nil {
+		if err := h.MakeDir(ctx, dir+restorekit.RestoredSuffix, dataDirAttributes()); err != nil {
 			return nil, err
 		}
 	}
@@ -305,7 +298,7 @@ func (j *job) clearRestoredDirs(ctx context.Context, h modules.Host, wanted []st
 	}
 	for _, dir := range slices.Concat(known, wanted) {
 		if !continued || !slices.Contains(wanted, dir) {
-			if err := removeAll(ctx, h, dir+restoredSuffix); err != nil {
+			if err := removeAll(ctx, h, dir+restorekit.RestoredSuffix); err != nil {
 				return err
 			}
 		}
@@ -330,7 +323,7 @@ func (j *job) bindMountOptions(ctx context.Context, h modules.Host, data string)
 			return nil, err
 		}
 		if hide {
-			options = append(options, fmt.Sprintf("--property=BindPaths=%q:%q", dir+restoredSuffix, dir))
+			options = append(options, fmt.Sprintf("--property=BindPaths=%q:%q", dir+restorekit.RestoredSuffix, dir))
 		}
 	}
 	return options, nil
@@ -343,7 +336,7 @@ func (j *job) prepareBindMount(ctx context.Context, h modules.Host, dir string) 
 	if err != nil {
 		return false, err
 	}
-	own, err := modules.Lookup(ctx, h, dir+restoredSuffix)
+	own, err := modules.Lookup(ctx, h, dir+restorekit.RestoredSuffix)
 	if err != nil {
 		return false, err
 	}
@@ -351,5 +344,5 @@ func (j *job) prepareBindMount(ctx context.Context, h modules.Host, dir string) 
 	if own == nil && !slices.Contains(used, dir) {
 		return false, nil
 	}
-	return true, makeMissing(ctx, h, dir+restoredSuffix, dir)
+	return true, makeMissing(ctx, h, dir+restorekit.RestoredSuffix, dir)
 }

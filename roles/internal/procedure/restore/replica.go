@@ -1,10 +1,5 @@
 package restore
 
-// A replica restores the same backup next to its data while the restoring host does. Each server on that copy has a
-// target at which it shuts down, so it never begins a timeline. When the restored leader serves, the copy replays the
-// first record of the new timeline, which PostgreSQL refuses for data that is not in its history. Only then does it
-// replace the replica's data. A copy that fails is deleted, and Patroni creates the replica.
-
 import (
 	"context"
 	"errors"
@@ -21,11 +16,12 @@ import (
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 	jobs "github.com/pgrun/pgrun/roles/internal/job"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
-	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
 	"github.com/pgrun/pgrun/roles/internal/program"
+	"github.com/pgrun/pgrun/roles/internal/state/restorestate"
 )
 
 const (
@@ -299,7 +295,7 @@ func (c *replicaCopy) awaitStage(ctx context.Context, s *stage, until phase) err
 		switch {
 		case waiting.Err() != nil:
 			return ctx.Err()
-		case IsTargetUnreached(err) && s.marker == caughtUpMarker: // at a gap, or at the end of an older timeline
+		case restorekit.IsTargetUnreached(err) && s.marker == caughtUpMarker: // at a gap, or at the end of an older timeline
 			return c.writeMarker(ctx, h, s.marker, c.replicaPlan.Stop.String())
 		}
 		return err

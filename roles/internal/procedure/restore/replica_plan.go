@@ -14,7 +14,7 @@ import (
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
-	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
+	"github.com/pgrun/pgrun/roles/internal/state/restorestate"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -194,11 +194,11 @@ func listTablespaces(ctx context.Context, r modules.Reader, data string) (oids [
 	return oids, err
 }
 
-func (j *job) replicasCopyAfter() bool { return j.source != "" || j.request.defersReplicas }
+func (j *job) replicasCopyAfter() bool { return j.source != "" || j.request.DefersReplicas }
 
 // mayLackReplicaCopies reports whether the plan must expect that no replica has a copy when the members stop.
 func (j *job) mayLackReplicaCopies() bool {
-	return j.replicasCopyAfter() || j.request.deletesReplicaData
+	return j.replicasCopyAfter() || j.request.DeletesReplicaData
 }
 
 // awaitReadyReplica keeps a cluster in strict mode serving until one replica has its copy.

@@ -13,7 +13,8 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
-	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
+	"github.com/pgrun/pgrun/roles/internal/state/restorestate"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -21,7 +22,7 @@ import (
 // job is a restore on one host.
 type job struct {
 	*runner.Target
-	request Request
+	request restorekit.Request
 	target  target
 	stanza  repo.Stanza
 	from    repo.Backup
@@ -57,11 +58,12 @@ func (j *job) repoClient() repo.Client {
 
 func newJob(t *runner.Target, plan *restorestate.Plan) *job {
 	pg, dirs := postgres.Wanted(t.View), runner.Section[*postgres.Role](t.View).Locations()
-	return &job{Target: t, request: ParseRequest(t.Given), plan: plan, server: pg.Server(), wal: pg.WAL, locations: dirs}
+	return &job{Target: t, request: restorekit.ParseRequest(t.Given), plan: plan, server: pg.Server(), wal: pg.WAL,
+		locations: dirs}
 }
 
 // restoredDir returns the directory that the data is restored to, next to the current data.
-func (j *job) restoredDir() string { return j.server.Data + restoredSuffix }
+func (j *job) restoredDir() string { return j.server.Data + restorekit.RestoredSuffix }
 
 func loadJob(ctx context.Context, t *runner.Target) (*job, error) {
 	j := newJob(t, nil)
@@ -113,7 +115,7 @@ func CheckRestorable(ctx context.Context, t *runner.Target) error {
 // Continuing would stop the other members, or remove their data, for nothing.
 func (j *job) refuseOrphaned(ctx context.Context) error {
 	// If another member is already the leader on the restored data, the restore can continue.
-	if j.plan == nil || !j.plan.Orphaned(j.View) || j.plan.Replaced && FindLeader(ctx, j, j.View) != "" {
+	if j.plan == nil || !j.plan.Orphaned(j.View) || j.plan.Replaced && restorekit.FindLeader(ctx, j, j.View) != "" {
 		return nil
 	}
 	return j.addUndoLoss(ctx, runner.Refusing("%s, which restored the data, is no longer in the inventory", j.plan.Host).
@@ -188,7 +190,7 @@ func (j *job) refuseOtherMajor(has repo.Stanza) error {
 // refuseUnreadableRepo refuses to continue with an unreadable repository if missing WAL could end the recovery early
 // without anyone noticing.
 func (j *job) refuseUnreadableRepo(ctx context.Context, has repo.Stanza) error {
-	if j.target.isFullRecovery() && FindLeader(ctx, j, j.View) == "" && !j.needsAllWAL() {
+	if j.target.isFullRecovery() && restorekit.FindLeader(ctx, j, j.View) == "" && !j.needsAllWAL() {
 		return has.Readable()
 	}
 	err := has.Failure()
@@ -211,7 +213,7 @@ func (j *job) restoringHost(ctx context.Context) (string, error) {
 			return leader, nil
 		}
 	}
-	name := j.request.host
+	name := j.request.Host
 	for _, p := range members {
 		switch delayed := rest.Delay(p) > 0; {
 		case delayed && p.Name == name:
@@ -254,7 +256,7 @@ func (j *job) announcePlan(ctx context.Context) error {
 		replicas = "copy it"
 	}
 	outage, parts := j.estimateOutage(ctx)
-	if j.plan != nil && j.plan.Halted && FindLeader(ctx, j, j.View) == "" {
+	if j.plan != nil && j.plan.Halted && restorekit.FindLeader(ctx, j, j.View) == "" {
 		outage = 0 // an earlier run has stopped the members, and a refusal would keep them stopped
 	}
 	j.Plan(outage, "all members of %s stop, the restored data replaces %s, and the replicas %s; the old data "+

@@ -13,10 +13,11 @@ import (
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
-	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
+	"github.com/pgrun/pgrun/roles/internal/state/restorestate"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -48,7 +49,7 @@ func ExplainStop(ctx context.Context, o *runner.Observer) (string, error) {
 func refuseOtherLeader(ctx context.Context, o *runner.Observer, plan *restorestate.Plan) error {
 	leader := ""
 	for range 3 { // the leader may be slow to respond
-		if leader = FindLeader(ctx, o, o.View); leader != "" {
+		if leader = restorekit.FindLeader(ctx, o, o.View); leader != "" {
 			break
 		}
 		if err := modules.Pause(ctx, 2*time.Second); err != nil {
@@ -149,7 +150,8 @@ func recordStop(ctx context.Context, o *runner.Observer, plan *restorestate.Plan
 		return true
 	}
 	plan.Halted = true
-	plan.Led = plan.Led || FindLeader(ctx, o, o.View) == o.Host.Name // the restore may have begun without a leader
+	plan.Led = plan.Led ||
+		restorekit.FindLeader(ctx, o, o.View) == o.Host.Name // the restore may have begun without a leader
 	return true
 }
 

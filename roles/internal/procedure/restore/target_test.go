@@ -11,7 +11,8 @@ import (
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
+	"github.com/pgrun/pgrun/roles/internal/state/restorestate"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -114,7 +115,7 @@ func TestTargetNotReached(t *testing.T) {
 		}
 		h := fake.New()
 		h.Say("FATAL:  recovery ended before configured recovery target was reached\n"+
-			replayUnit+".service: Main process exited, code=exited, status=1/FAILURE\n", "journalctl")
+			restorekit.ReplayUnit+".service: Main process exited, code=exited, status=1/FAILURE\n", "journalctl")
 		j := &job{Target: &runner.Target{Observer: &runner.Observer{View: &runner.View{}}}, target: target, server: postgres.Server{Bin: "/bin", Data: "/data"}}
 		synctest.Test(t, func(t *testing.T) { err = j.newReplay("replayed").Await(t.Context(), h) })
 		var hint *advice.Problem
@@ -127,7 +128,7 @@ func TestTargetNotReached(t *testing.T) {
 
 // Every variable rejects values that pgBackRest or PostgreSQL would misinterpret.
 func TestVariables(t *testing.T) {
-	for _, v := range Variables() {
+	for _, v := range restorekit.Variables() {
 		if v.Valid == nil {
 			continue
 		}

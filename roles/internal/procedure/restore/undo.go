@@ -12,8 +12,9 @@ import (
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
-	"github.com/pgrun/pgrun/roles/internal/procedure/restore/restorestate"
+	"github.com/pgrun/pgrun/roles/internal/state/restorestate"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -22,7 +23,7 @@ func UndoVariables() []runner.Variable {
 	return []runner.Variable{{
 		Name: "without", Form: "archive",
 		What:  "archive, to continue even if no repository can be read; transactions that only the archive has are lost",
-		Valid: acceptOnly("archive", "leave the variable out to require a readable archive"),
+		Valid: restorekit.AcceptOnly("archive", "leave the variable out to require a readable archive"),
 	}, runner.OptionalConsent()}
 }
 
@@ -64,7 +65,7 @@ func StartFirstMember(ctx context.Context, t *runner.Target) error {
 	if first, err := j.firstToStart(ctx); err != nil || first != t.Host.Name {
 		return err
 	}
-	if plan.Replaced && FindLeader(ctx, t, t.View) == "" { // the data was replaced by a host that is now lost
+	if plan.Replaced && restorekit.FindLeader(ctx, t, t.View) == "" { // the data was replaced by a host that is now lost
 		plan.Last = t.Host.Name // makes this host delete the plan, and then its own markers
 		steps, err := j.rollbackTimelineSteps(ctx)
 		if err != nil {
@@ -96,7 +97,7 @@ func (j *job) startFirst(ctx context.Context) error {
 
 // checkUndoable refuses a rollback that would lose data.
 func (j *job) checkUndoable(ctx context.Context) error {
-	if j.plan.Replaced && (!j.plan.Orphaned(j.View) || FindLeader(ctx, j, j.View) != "") {
+	if j.plan.Replaced && (!j.plan.Orphaned(j.View) || restorekit.FindLeader(ctx, j, j.View) != "") {
 		return j.addUndoLoss(ctx, runner.Refusing("the restored data is already in place").
 			Next("to finish the restore, run restore.yml again").
 			Next("or, if there is no leader and %s is lost for good, remove it from the inventory, and run "+
@@ -184,7 +185,7 @@ func Rejoin(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	j := newJob(t, plan)
-	if FindLeader(ctx, t, t.View) == "" { // a member may have been lost since the undo started
+	if restorekit.FindLeader(ctx, t, t.View) == "" { // a member may have been lost since the undo started
 		if err := j.checkUndoable(ctx); err != nil {
 			return err
 		}
@@ -240,7 +241,7 @@ func (j *job) hasRestoredData(ctx context.Context, r modules.Reader) (bool, erro
 		return false, err
 	}
 	for _, dir := range append(dirs, j.server.Data) {
-		if there, err := modules.Lookup(ctx, r, dir+restoredSuffix); err != nil || there != nil {
+		if there, err := modules.Lookup(ctx, r, dir+restorekit.RestoredSuffix); err != nil || there != nil {
 			return there != nil, err
 		}
 	}
@@ -255,7 +256,7 @@ func (j *job) removeRestored(ctx context.Context, h modules.Host) error {
 	if err := refuseRunningServer(ctx, h, j.restoredDir()); err != nil {
 		return err
 	}
-	named := func(dir string) string { return dir + restoredSuffix }
+	named := func(dir string) string { return dir + restorekit.RestoredSuffix }
 	return j.removeWithExternal(ctx, h, j.restoredDir(), named, j.server.Data, j.restoredDir())
 }
 

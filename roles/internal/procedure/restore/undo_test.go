@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 )
 
 // The restored data is deleted only when no server runs with it.
@@ -17,12 +18,12 @@ func TestDiscardKeepsTheDataOfARunningServer(t *testing.T) {
 		"a server outside of the unit": {otherServer: true, kept: true},
 	} {
 		d := twoClusters(t)
-		d.SetUnit(modules.Unit{Name: recoveryUnit + ".service", LoadState: "loaded", ActiveState: "active"})
+		d.SetUnit(modules.Unit{Name: restorekit.RecoveryUnit + ".service", LoadState: "loaded", ActiveState: "active"})
 		if x.stopFails {
-			d.OnJob(recoveryUnit+".service", func(string) error { return errors.New("the job timed out") })
+			d.OnJob(restorekit.RecoveryUnit+".service", func(string) error { return errors.New("the job timed out") })
 		}
 		if x.otherServer {
-			d.Put(pgdata+restoredSuffix+"/postmaster.pid", "4711\n")
+			d.Put(pgdata+restorekit.RestoredSuffix+"/postmaster.pid", "4711\n")
 			d.Put("/proc/4711/comm", "postgres\n")
 		}
 		change, err := d.j.discardStep().Check(t.Context(), d)
@@ -32,7 +33,7 @@ func TestDiscardKeepsTheDataOfARunningServer(t *testing.T) {
 		if err := change.Apply(t.Context(), d); (err != nil) != x.kept {
 			t.Errorf("%s: %v", name, err)
 		}
-		for _, file := range []string{pgdata + restoredSuffix + "/whose", "/ts/both" + restoredSuffix + "/PG_17"} {
+		for _, file := range []string{pgdata + restorekit.RestoredSuffix + "/whose", "/ts/both" + restorekit.RestoredSuffix + "/PG_17"} {
 			if kept := d.Content(file) != ""; kept != x.kept {
 				t.Errorf("%s: %s is kept: %t", name, file, kept)
 			}

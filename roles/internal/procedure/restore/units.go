@@ -16,19 +16,13 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 	jobs "github.com/pgrun/pgrun/roles/internal/job"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
-// The copy and the replay run as transient units. Each renames a marker when it has succeeded, so its outcome needs
-// neither the run that started it nor systemd's memory. The plan in etcd ensures that only the same target joins them.
 const (
-	copyUnit   = "pgrun-restore-files"
-	replayUnit = "pgrun-restore-replay"
-	// recoveryUnit runs the restored server whenever pgrun queries or promotes it.
-	recoveryUnit = "pgrun-restore"
-
 	pendingSuffix = "-pending" // of a marker while its unit runs
 	joinAdvice    = "run the same command again to follow it; " +
 		"or, to stop it and delete its data, run `pgrun restore-undo.yml`"
@@ -68,7 +62,7 @@ func (j *job) newStage(work jobs.Job, marker string, explain func(error) error) 
 
 // addRepositoryFailure names a repository that has gone away, of which pgBackRest reports only a broken protocol.
 func (j *job) addRepositoryFailure(ctx context.Context, r modules.Reader, failure error) error {
-	if isDiskFull(failure) || IsTargetUnreached(failure) {
+	if isDiskFull(failure) || restorekit.IsTargetUnreached(failure) {
 		return failure
 	}
 	has, err := repo.Read(ctx, r, j.repoClient())
@@ -236,23 +230,9 @@ func (j *job) hasMarker(ctx context.Context, r modules.Reader, stages ...string)
 	return false, nil
 }
 
-// findRunningUnit returns the unit that works on the restored data, or nil.
-func findRunningUnit(ctx context.Context, r modules.Reader) (*modules.Unit, error) {
-	for _, name := range []string{copyUnit, replayUnit, recoveryUnit} {
-		unit, err := r.Unit(ctx, name)
-		if err != nil {
-			return nil, err
-		}
-		if unit.Running() {
-			return unit, nil
-		}
-	}
-	return nil, nil
-}
-
 func (j *job) stopUnitsStep() modules.Module {
 	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		unit, err := findRunningUnit(ctx, r)
+		unit, err := restorekit.FindRunningUnit(ctx, r)
 		if unit == nil {
 			return nil, err
 		}
@@ -266,7 +246,8 @@ func (j *job) stopUnitsStep() modules.Module {
 
 // stopUnits ends all work on the restored data.
 func (j *job) stopUnits(ctx context.Context, h modules.Host) error {
-	for _, name := range []string{copyUnit, replayUnit} { // systemd kills them if they take long, which loses no work
+	// systemd kills these units if they take long, which loses no work.
+	for _, name := range []string{restorekit.CopyUnit, restorekit.ReplayUnit} {
 		if err := jobs.Stop(ctx, h, name); err != nil {
 			return err
 		}
@@ -275,7 +256,8 @@ func (j *job) stopUnits(ctx context.Context, h modules.Host) error {
 }
 
 func (j *job) stopRecoveryUnit(ctx context.Context, h modules.Host, data string) error {
-	return j.watchServer(ctx, h, data, func(ctx context.Context) error { return jobs.Stop(ctx, h, recoveryUnit) })
+	return j.watchServer(ctx, h, data,
+		func(ctx context.Context) error { return jobs.Stop(ctx, h, restorekit.RecoveryUnit) })
 }
 
 // discardCopy makes the next copy start from the backup again.

@@ -3,9 +3,9 @@
 package stopstart
 
 import (
-	"context"
 	"fmt"
 
+	"github.com/pgrun/pgrun/roles/internal/state/downtime"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -22,21 +22,21 @@ func Actions() []runner.Action {
 			force("interrupt a running backup, and accept WAL that cannot be archived"), runner.OptionalConsent(),
 		}},
 		{Name: "stop-begin", Do: beginStop},
-		{Name: "stop-services", Do: During(Stopping, finishStop)},
+		{Name: "stop-services", Do: downtime.During(downtime.Stopping, finishStop)},
 		{Name: "start-check", Do: checkStart, Takes: []runner.Variable{
 			force("let Patroni choose another leader if the former one is lost"),
 		}},
 		{Name: "start-begin", Do: beginStart},
-		{Name: "start-services", Do: During(Starting, startServices)},
-		{Name: "start-close", Do: During(Starting, finishStart)},
+		{Name: "start-services", Do: downtime.During(downtime.Starting, startServices)},
+		{Name: "start-close", Do: downtime.During(downtime.Starting, finishStart)},
 		{Name: "destroy-check", Do: checkDestroy, Takes: []runner.Variable{
 			force("disconnect clients, and accept WAL that cannot be archived"),
 		}},
 		{Name: "destroy-begin", Takes: []runner.Variable{runner.Consent(), backups}, Do: beginDestroy},
-		{Name: "destroy-schedule", Do: During(Destroying, stopSchedule)},
-		{Name: "destroy-services", Do: During(Destroying, stopEverything)},
-		{Name: "destroy-files", Takes: consent, Do: During(Destroying, deleteFootprints)},
-		{Name: "destroy-close", Do: During(Destroying, finishDestroy)},
+		{Name: "destroy-schedule", Do: downtime.During(downtime.Destroying, stopSchedule)},
+		{Name: "destroy-services", Do: downtime.During(downtime.Destroying, stopEverything)},
+		{Name: "destroy-files", Takes: consent, Do: downtime.During(downtime.Destroying, deleteFootprints)},
+		{Name: "destroy-close", Do: downtime.During(downtime.Destroying, finishDestroy)},
 	}
 }
 
@@ -59,25 +59,6 @@ func allowEither(a, b string) func(*runner.View, string) error {
 			return fmt.Errorf("%q is neither %s nor %s", value, a, b)
 		}
 		return nil
-	}
-}
-
-// DeletesBackups reports whether the run has -e backups=delete.
-func DeletesBackups(o *runner.Observer) bool { return o.Given["backups"] == "delete" }
-
-// During returns an action that does nothing unless the host's record is in the phase.
-func During(
-	phase Phase, do func(context.Context, *runner.Target, Record) error,
-) func(context.Context, *runner.Target) error {
-	return func(ctx context.Context, t *runner.Target) error {
-		record, err := Read(ctx, t, t.Cluster)
-		if err != nil {
-			return err
-		}
-		if record.Phase != phase {
-			return nil
-		}
-		return do(ctx, t, record)
 	}
 }
 

@@ -8,12 +8,14 @@ import (
 
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/footprint"
+	"github.com/pgrun/pgrun/roles/internal/state/downtime"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // planDestroy returns the record with all that is to be removed, and the roles' notes.
-func planDestroy(ctx context.Context, t *runner.Target) (record Record, notes []string, err error) {
-	if record, err = Read(ctx, t, t.Cluster); err != nil {
+func planDestroy(ctx context.Context, t *runner.Target) (record downtime.Record, notes []string, err error) {
+	if record, err = downtime.Read(ctx, t, t.Cluster); err != nil {
 		return record, nil, err
 	}
 	all, err := findFootprints(ctx, t.Observer)
@@ -31,9 +33,9 @@ func planDestroy(ctx context.Context, t *runner.Target) (record Record, notes []
 		if f, err = selectPresent(ctx, t, f, kept); err != nil {
 			return record, nil, err
 		}
-		record.add(f)
+		record.Add(f)
 	}
-	return record, notes, refuseUnsafe(record.merge(), kept)
+	return record, notes, refuseUnsafe(record.Merge(), kept)
 }
 
 // selectPresent reduces a footprint to what is on the host, and is not to be kept.
@@ -41,14 +43,14 @@ func selectPresent(
 	ctx context.Context, r modules.Reader, f runner.Footprint, kept []string,
 ) (_ runner.Footprint, err error) {
 	if f.Proof == "" { // with a proof, a stopped unit counts too: PostgreSQL may have outlived its Patroni
-		if f.Units, err = selectUnits(ctx, r, f.Units, isLive); err != nil {
+		if f.Units, err = footprint.SelectUnits(ctx, r, f.Units, downtime.IsLive); err != nil {
 			return f, err
 		}
 	}
-	if f.Data, err = selectPaths(ctx, r, f.Data); err != nil {
+	if f.Data, err = footprint.SelectPaths(ctx, r, f.Data); err != nil {
 		return f, err
 	}
-	f.Files, err = selectPaths(ctx, r, without(f.Files, kept))
+	f.Files, err = footprint.SelectPaths(ctx, r, downtime.Without(f.Files, kept))
 	return f, err
 }
 
@@ -115,7 +117,7 @@ func beginDestroy(ctx context.Context, t *runner.Target) error {
 	if record.Phase == "" && len(record.Footprints) == 0 {
 		return nil
 	}
-	all := record.merge()
+	all := record.Merge()
 	lines := slices.Concat(formatList("removes the services", all.Units), formatList("deletes the data", all.Data),
 		formatList("deletes the files", all.Files), notes)
 	for _, line := range lines { // as steps, because only check mode shows a plan, and only its first lines
@@ -131,7 +133,7 @@ func beginDestroy(ctx context.Context, t *runner.Target) error {
 		t.Plan(0, "stops permanently, and loses what is listed above")
 		return nil
 	}
-	record.enter(Destroying, t.Operator)
+	record.Enter(downtime.Destroying, t.Operator)
 	return record.Save(ctx, t)
 }
 
@@ -153,14 +155,14 @@ func warnOfRelated(t *runner.Target) {
 	}
 }
 
-func stopEverything(ctx context.Context, t *runner.Target, record Record) error {
-	return record.stopStages(ctx, t, runner.StageService, runner.StageStore, runner.StageMachine)
+func stopEverything(ctx context.Context, t *runner.Target, record downtime.Record) error {
+	return record.StopStages(ctx, t, runner.StageService, runner.StageStore, runner.StageMachine)
 }
 
-func deleteFootprints(ctx context.Context, t *runner.Target, record Record) error {
-	all := record.merge()
+func deleteFootprints(ctx context.Context, t *runner.Target, record downtime.Record) error {
+	all := record.Merge()
 	units := slices.Concat(all.Units, all.Jobs)
-	live, err := selectUnits(ctx, t, units, isLive)
+	live, err := footprint.SelectUnits(ctx, t, units, downtime.IsLive)
 	if err != nil {
 		return err
 	}
@@ -170,20 +172,20 @@ func deleteFootprints(ctx context.Context, t *runner.Target, record Record) erro
 	}
 	var steps []modules.Module
 	for _, dir := range all.Data {
-		steps = append(steps, Delete("delete "+dir, dir))
+		steps = append(steps, footprint.Delete("delete "+dir, dir))
 	}
 	reload := func(ctx context.Context, h modules.Host) error {
-		if err := resetFailed(ctx, h, units...); err != nil {
+		if err := footprint.ResetFailed(ctx, h, units...); err != nil {
 			return err
 		}
 		return h.Job(ctx, "", "daemon-reload")
 	}
-	return t.Ensure(ctx, append(steps, Delete("delete configuration, keys and state", all.Files...),
+	return t.Ensure(ctx, append(steps, footprint.Delete("delete configuration, keys and state", all.Files...),
 		modules.Always("reload systemd", modules.Change{Summary: "its unit files changed", Apply: reload,
 			Label: modules.VerbReload.Of("systemd")}))...)
 }
 
 // finishDestroy has a play of its own, so that no host can be built anew while another still has data.
-func finishDestroy(ctx context.Context, t *runner.Target, _ Record) error {
+func finishDestroy(ctx context.Context, t *runner.Target, _ downtime.Record) error {
 	return removeRecord(ctx, t)
 }

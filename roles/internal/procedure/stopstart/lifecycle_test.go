@@ -11,7 +11,9 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/internal/footprint"
 	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart"
+	"github.com/pgrun/pgrun/roles/internal/state/downtime"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
@@ -42,13 +44,13 @@ type host struct {
 
 func onHost(t *testing.T, test func(t *testing.T, h *host)) {
 	synctest.Test(t, func(t *testing.T) {
-		store := stopstart.Service(runner.StageStore, []string{"store"}, "/etc/store.conf")
+		store := footprint.Service(runner.StageStore, []string{"store"}, "/etc/store.conf")
 		store.Data, store.Kept, store.Note = []string{"/srv/store"}, []string{"/srv/backups"}, "keeps the backups"
-		backup := stopstart.Timer("backup")
+		backup := footprint.Timer("backup")
 		backup.Jobs = []string{"backup.service"}
 		h := &host{Host: fake.New(), t: t, role: &occupant{[]runner.Footprint{
 			store, backup, {Units: []string{"proxy"}}, {Stage: runner.StageMachine, Units: []string{"firewall"}},
-			stopstart.Service(runner.StageService, []string{"foreign"}, "/etc/foreign.conf"),
+			footprint.Service(runner.StageService, []string{"foreign"}, "/etc/foreign.conf"),
 		}}}
 		h.inventory = roletest.Cluster{
 			Name: "orders", Hosts: []roletest.Host{{Name: "db1", Address: "10.0.0.1", Groups: []string{"postgres"}}},
@@ -148,7 +150,7 @@ func (h *host) wantRunning(want string) {
 }
 
 func (h *host) describeDowntime() string {
-	down := stopstart.FindDowntime(h.t.Context(), h, "orders")
+	down := downtime.FindDowntime(h.t.Context(), h, "orders")
 	if down == nil {
 		return "in service"
 	}
@@ -196,7 +198,7 @@ func TestStopInterruptsAJobOnlyByForce(t *testing.T) {
 
 func TestStartWithoutTheLeaderSaysWhatIsLost(t *testing.T) {
 	onHost(t, func(_ *testing.T, h *host) {
-		h.Put(stopstart.StateDir+"/downtime-orders.json", `{"phase": "stopped", "leader": "db2"}`)
+		h.Put(downtime.StateDir+"/downtime-orders.json", `{"phase": "stopped", "leader": "db2"}`)
 		h.wantRefused("start-", "db2 was the leader", "unlogged tables are emptied", "-e force=true")
 		h.mustRun("start-", "force=true")
 		h.wantInOrder(h.output, "accepted by -e force=true", "commits that only db2 has are lost")
@@ -260,7 +262,7 @@ func TestStopAheadStopsOnlyWhatTheRunWouldStop(t *testing.T) {
 		wantStopped := func(unit string, want bool) {
 			t.Helper()
 			target, _ := h.inventory.Target(t, "db1", "cluster", h.Host, false)
-			if err := stopstart.StopAhead(t.Context(), target, unit); err != nil {
+			if err := downtime.StopAhead(t.Context(), target, unit); err != nil {
 				t.Fatal(err)
 			}
 			if u, err := h.Unit(t.Context(), unit); err != nil || u.Running() == want {

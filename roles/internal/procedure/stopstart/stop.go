@@ -8,24 +8,26 @@ import (
 
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/footprint"
+	"github.com/pgrun/pgrun/roles/internal/state/downtime"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // readUnlessDestroying returns the record of a host that can be stopped and started.
-func readUnlessDestroying(ctx context.Context, t *runner.Target) (Record, error) {
-	record, err := Read(ctx, t, t.Cluster)
+func readUnlessDestroying(ctx context.Context, t *runner.Target) (downtime.Record, error) {
+	record, err := downtime.Read(ctx, t, t.Cluster)
 	if err != nil {
 		return record, err
 	}
-	if record.Phase == Destroying {
-		return record, refuseHalfDestroyed(t.Cluster)
+	if record.Phase == downtime.Destroying {
+		return record, downtime.RefuseHalfDestroyed(t.Cluster)
 	}
 	return record, refuseTags(t)
 }
 
 // planStop returns the record with the units that start.yml will start. One that the operator has stopped and disabled
 // is not among them.
-func planStop(ctx context.Context, t *runner.Target) (Record, error) {
+func planStop(ctx context.Context, t *runner.Target) (downtime.Record, error) {
 	record, err := readUnlessDestroying(ctx, t)
 	if err != nil {
 		return record, err
@@ -35,12 +37,12 @@ func planStop(ctx context.Context, t *runner.Target) (Record, error) {
 		return record, err
 	}
 	for _, f := range all {
-		live, err := selectUnits(ctx, t, f.Units, isLive)
+		live, err := footprint.SelectUnits(ctx, t, f.Units, downtime.IsLive)
 		if err != nil {
 			return record, err
 		}
 		if f.Stage != runner.StageMachine {
-			record.add(runner.Footprint{Stage: f.Stage, Units: live, Jobs: f.Jobs})
+			record.Add(runner.Footprint{Stage: f.Stage, Units: live, Jobs: f.Jobs})
 		}
 	}
 	return record, nil
@@ -51,7 +53,7 @@ func checkStop(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	running, err := selectUnits(ctx, t, record.merge().Jobs, (*modules.Unit).Running)
+	running, err := footprint.SelectUnits(ctx, t, record.Merge().Jobs, (*modules.Unit).Running)
 	if err != nil {
 		return err
 	}
@@ -68,11 +70,11 @@ func beginStop(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	live, err := selectUnits(ctx, t, record.merge().Units, isLive)
+	live, err := footprint.SelectUnits(ctx, t, record.Merge().Units, downtime.IsLive)
 	if err != nil {
 		return err
 	}
-	if record.Phase == Stopped && len(live) == 0 {
+	if record.Phase == downtime.Stopped && len(live) == 0 {
 		return nil
 	}
 	if len(t.Watch.By) > 0 {
@@ -82,7 +84,7 @@ func beginStop(ctx context.Context, t *runner.Target) error {
 		t.Warn("%s is not stopped with %s: a source keeps WAL for a stopped standby cluster, and a standby cluster "+
 			"does not take over by itself", partner, t.Cluster)
 	}
-	record.enter(Stopping, t.Operator)
+	record.Enter(downtime.Stopping, t.Operator)
 	if err := record.Save(ctx, t); err != nil {
 		return err
 	}
@@ -101,16 +103,16 @@ func endWithPlan(t *runner.Target, verb string, units []string) {
 	t.EndRun()
 }
 
-func stopSchedule(ctx context.Context, t *runner.Target, record Record) error {
-	return record.stopStages(ctx, t, runner.StageSchedule)
+func stopSchedule(ctx context.Context, t *runner.Target, record downtime.Record) error {
+	return record.StopStages(ctx, t, runner.StageSchedule)
 }
 
 // finishStop stops the poolers after PostgreSQL, because they would wait for open transactions.
-func finishStop(ctx context.Context, t *runner.Target, record Record) error {
-	if err := record.stopStages(ctx, t, runner.StageService, runner.StageStore); err != nil {
+func finishStop(ctx context.Context, t *runner.Target, record downtime.Record) error {
+	if err := record.StopStages(ctx, t, runner.StageService, runner.StageStore); err != nil {
 		return err
 	}
-	record.Phase = Stopped
+	record.Phase = downtime.Stopped
 	return record.Save(ctx, t)
 }
 
@@ -148,25 +150,25 @@ func beginStart(ctx context.Context, t *runner.Target) error {
 		return nil
 	}
 	if t.Check {
-		endWithPlan(t, "starts", record.merge().Units)
+		endWithPlan(t, "starts", record.Merge().Units)
 		if record.Leader == t.Host.Name {
 			t.Plan(0, "was the leader, and starts before the other members")
 		}
 		return removeRecord(ctx, t)
 	}
-	record.enter(Starting, t.Operator)
+	record.Enter(downtime.Starting, t.Operator)
 	if err := record.Save(ctx, t); err != nil {
 		return err
 	}
-	return record.startStage(ctx, t, runner.StageStore)
+	return record.StartStage(ctx, t, runner.StageStore)
 }
 
-func startServices(ctx context.Context, t *runner.Target, record Record) error {
-	return record.startStage(ctx, t, runner.StageService)
+func startServices(ctx context.Context, t *runner.Target, record downtime.Record) error {
+	return record.StartStage(ctx, t, runner.StageService)
 }
 
-func finishStart(ctx context.Context, t *runner.Target, record Record) error {
-	if err := record.startStage(ctx, t, runner.StageSchedule); err != nil {
+func finishStart(ctx context.Context, t *runner.Target, record downtime.Record) error {
+	if err := record.StartStage(ctx, t, runner.StageSchedule); err != nil {
 		return err
 	}
 	return removeRecord(ctx, t)

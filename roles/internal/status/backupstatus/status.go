@@ -12,7 +12,7 @@ import (
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules/apt"
-	"github.com/pgrun/pgrun/roles/internal/procedure/restore"
+	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -169,9 +169,9 @@ func (h Host) serviceQuery(s service.Service) query[runner.Status] {
 func restoreLeftovers(ctx context.Context, o *runner.Observer) (status runner.Status, err error) {
 	if o.Host.In("postgres") {
 		var leftovers []runner.Finding
-		leftovers, err = restore.FindLeftovers(ctx, o)
+		leftovers, err = restorekit.FindLeftovers(ctx, o)
 		status.AddFindings(leftovers...)
-		restore.AddProgress(ctx, o, &status)
+		restorekit.AddProgress(ctx, o, &status)
 	}
 	return status, err
 }

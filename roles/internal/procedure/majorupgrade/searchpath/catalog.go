@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/batch"
+	"github.com/pgrun/pgrun/roles/internal/batch"
 )
 
 // object is an index on expressions, a statistics object or a materialized view.

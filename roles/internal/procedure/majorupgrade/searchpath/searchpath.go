@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/batch"
+	"github.com/pgrun/pgrun/roles/internal/batch"
 )
 
 // Since is the first major version with the rule.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/batch"
+	"github.com/pgrun/pgrun/roles/internal/batch"
 )
 
 type oids = []batch.OID

@@ -13,7 +13,6 @@ import (
 	"github.com/pgrun/pgrun/internal/host/controldata"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
-	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -37,7 +36,7 @@ func listUnarchived(ctx context.Context, h modules.Host, data string) ([]string,
 func testArchive(ctx context.Context, t *runner.Target, i postgres.Installation) (*advice.Problem, error) {
 	apply := func(ctx context.Context, h modules.Host) error {
 		// The checkpoint gives an idle server something to archive, and shortens the shutdown.
-		checkpoint, err := procedure.Checkpoint(i.Server()).Check(ctx, h)
+		checkpoint, err := patronikit.Checkpoint(i.Server()).Check(ctx, h)
 		if err != nil {
 			return err
 		}

@@ -12,16 +12,16 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/internal/host/controldata"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/cluster"
-	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/footprint"
+	"github.com/pgrun/pgrun/roles/internal/member/memberdata"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart"
+	"github.com/pgrun/pgrun/roles/internal/state/downtime"
 	"github.com/pgrun/pgrun/roles/pgbouncer"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -77,7 +77,7 @@ func (s session) isClient(v *runner.View) bool {
 }
 
 func checkDestroy(ctx context.Context, t *runner.Target) error {
-	record, err := stopstart.Read(ctx, t, t.Cluster)
+	record, err := downtime.Read(ctx, t, t.Cluster)
 	if err != nil {
 		return err
 	}
@@ -88,7 +88,7 @@ func checkDestroy(ctx context.Context, t *runner.Target) error {
 	var risks override.Risks
 	clients, err := listClients(ctx, t)
 	risks.Add(t.Observer, override.Force(), stopstart.DescribeClients(t.View, clients, err))
-	if record.Phase == stopstart.Destroying || t.Host.Archive() == nil || stopstart.DeletesBackups(t.Observer) {
+	if record.Phase == downtime.Destroying || t.Host.Archive() == nil || downtime.DeletesBackups(t.Observer) {
 		return risks.Preview(t)
 	}
 	risk, err := findUnarchivedWAL(ctx, t)
@@ -163,7 +163,7 @@ func findUnarchivedWAL(ctx context.Context, t *runner.Target) (*advice.Problem, 
 			return nil, err
 		}
 	}
-	queued, err := stopstart.ListPrefixed(ctx, t, pggauge.FindWALDir(ctx, t, i.Data)+"/archive_status", "")
+	queued, err := footprint.ListPrefixed(ctx, t, pggauge.FindWALDir(ctx, t, i.Data)+"/archive_status", "")
 	if err != nil {
 		return nil, err
 	}
@@ -224,25 +224,16 @@ func isStartingOrStopping(ctx context.Context, r modules.Reader, i postgres.Inst
 	return ended && exit.Code == 1
 }
 
-// listInstallations returns the cluster's places for all versions: a major upgrade leaves data in two.
-func listInstallations(v *runner.View) (list []postgres.Installation) {
-	for major := cluster.OldestPostgres; major <= cluster.NewestPostgres; major++ {
-		paths := runner.Section[*postgres.Role](v).Paths(major, v.Cluster)
-		list = append(list, postgres.Installation{Major: major, Paths: paths})
-	}
-	return list
-}
-
-func stopForGood(ctx context.Context, t *runner.Target, record stopstart.Record) error {
+func stopForGood(ctx context.Context, t *runner.Target, record downtime.Record) error {
 	if !record.HasMember() {
 		return nil
 	}
 	steps := []modules.Module{patronikit.StopPatroni(postgres.Wanted(t.View))}
-	for _, i := range listInstallations(t.View) {
+	for _, i := range memberdata.ListInstallations(t.View) {
 		for _, f := range record.Footprints {
 			for _, dir := range f.Data {
 				// Somebody may have started a server on data that was set aside.
-				if suffix, isOwn := strings.CutPrefix(dir, i.Data); isOwn && copySuffix.MatchString(suffix) {
+				if suffix, isOwn := strings.CutPrefix(dir, i.Data); isOwn && memberdata.CopySuffix.MatchString(suffix) {
 					server := i
 					server.Data = dir
 					steps = append(steps, patronikit.Stop(server))
@@ -251,82 +242,4 @@ func stopForGood(ctx context.Context, t *runner.Target, record stopstart.Record)
 		}
 	}
 	return t.Ensure(ctx, steps...)
-}
-
-// FindData returns the directories with the cluster's data, WAL and tablespaces on this host.
-func FindData(ctx context.Context, o *runner.Observer) (dirs []string, _ error) {
-	for _, i := range listInstallations(o.View) {
-		foreign, err := isDebianCluster(ctx, o, i)
-		if err != nil {
-			return nil, err
-		}
-		if foreign {
-			continue
-		}
-		data, err := withCopies(ctx, o, i.Data)
-		if err != nil {
-			return nil, err
-		}
-		wal, err := withCopies(ctx, o, i.WAL)
-		if err != nil {
-			return nil, err
-		}
-		spaces, err := findTablespaces(ctx, o, i.Major, data)
-		if err != nil {
-			return nil, err
-		}
-		markers, err := stopstart.ListPrefixed(ctx, o, path.Dir(i.Data), o.Cluster+".restored.") // of an unfinished restore
-		if err != nil {
-			return nil, err
-		}
-		dirs = slices.Concat(dirs, data, wal, spaces, markers)
-	}
-	return dirs, nil
-}
-
-// isDebianCluster reports whether the data is that of pg_createcluster, which uses the same path for the name "main".
-func isDebianCluster(ctx context.Context, o *runner.Observer, i postgres.Installation) (bool, error) {
-	config, err := modules.Lookup(ctx, o, fmt.Sprintf("/etc/postgresql/%d/%s", i.Major, o.Cluster))
-	if config == nil {
-		return false, err
-	}
-	ours, err := modules.Lookup(ctx, o, i.Data+"/patroni.dynamic.json")
-	return ours == nil, err
-}
-
-// copySuffix matches what restores, upgrades, rewinds and rejoins append to a directory. An operator's own copy stays.
-var copySuffix = regexp.MustCompile(
-	`^(\.(restored|upgrade|discarded-wal|before-\d{8}-\d{6}|diverged-\d{8}T\d{6}Z))?$`)
-
-// withCopies returns a directory, if it exists, and pgrun's copies of it.
-func withCopies(ctx context.Context, r modules.Reader, dir string) ([]string, error) {
-	if dir == "" {
-		return nil, nil
-	}
-	all, err := stopstart.ListPrefixed(ctx, r, path.Dir(dir), path.Base(dir))
-	isOther := func(name string) bool { return !copySuffix.MatchString(strings.TrimPrefix(name, dir)) }
-	return slices.DeleteFunc(all, isOther), err
-}
-
-// findTablespaces returns only the version's subdirectory of each location, which may hold other things too.
-func findTablespaces(ctx context.Context, o *runner.Observer, major int, data []string) (dirs []string, _ error) {
-	var locations []string
-	if major == member.Major(o.View) { // the links may be lost with the data directory
-		locations = runner.Section[*postgres.Role](o.View).Locations()
-	}
-	for _, dir := range data {
-		linked, err := postgres.TablespacesOf(ctx, o, dir)
-		if err != nil {
-			return nil, err
-		}
-		locations = append(locations, linked...)
-	}
-	for _, location := range locations {
-		own, err := stopstart.ListPrefixed(ctx, o, location, fmt.Sprintf("PG_%d_", major))
-		if err != nil {
-			return nil, err
-		}
-		dirs = append(dirs, own...)
-	}
-	return dirs, nil
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart/shutdown"
+	"github.com/pgrun/pgrun/roles/internal/member/memberdata"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -209,7 +209,7 @@ func TestOnlyTheClustersOwnDirectoriesAreFound(t *testing.T) {
 		}
 		w.db1.Put("/etc/postgresql/15/orders/postgresql.conf", "") // made by pg_createcluster
 		w.db1.PutLink(data+"/pg_tblspc/16400", "/srv/space")
-		found, err := shutdown.FindData(t.Context(), w.describeRun(nil).Observer(t, "db1", "patroni", w.db1))
+		found, err := memberdata.Find(t.Context(), w.describeRun(nil).Observer(t, "db1", "patroni", w.db1))
 		if err != nil {
 			t.Fatal(err)
 		}

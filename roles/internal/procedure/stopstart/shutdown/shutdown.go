@@ -15,9 +15,9 @@ import (
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
-	"github.com/pgrun/pgrun/roles/internal/procedure/imports/importstate"
-	"github.com/pgrun/pgrun/roles/internal/procedure/rebuildetcd/rebuildstate"
-	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart"
+	"github.com/pgrun/pgrun/roles/internal/state/downtime"
+	"github.com/pgrun/pgrun/roles/internal/state/importstate"
+	"github.com/pgrun/pgrun/roles/internal/state/rebuildstate"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -31,13 +31,13 @@ func Actions(m member.Member) []runner.Action {
 	return []runner.Action{
 		{Name: consult.Progress, Show: patronikit.ShowProgress},
 		{Name: "stop-check", Do: s.checkStop},
-		{Name: "stop-pause", Do: stopstart.During(stopstart.Stopping, s.pauseCluster)},
-		{Name: "stop-leader", Do: stopstart.During(stopstart.Stopping, stopLeader)},
-		{Name: "stop-members", Do: stopstart.During(stopstart.Stopping, stopMember)},
-		{Name: "start-leader", Do: stopstart.During(stopstart.Starting, s.startLeader)},
-		{Name: "start-members", Do: stopstart.During(stopstart.Starting, s.startMember)},
+		{Name: "stop-pause", Do: downtime.During(downtime.Stopping, s.pauseCluster)},
+		{Name: "stop-leader", Do: downtime.During(downtime.Stopping, stopLeader)},
+		{Name: "stop-members", Do: downtime.During(downtime.Stopping, stopMember)},
+		{Name: "start-leader", Do: downtime.During(downtime.Starting, s.startLeader)},
+		{Name: "start-members", Do: downtime.During(downtime.Starting, s.startMember)},
 		{Name: "destroy-check", Do: checkDestroy},
-		{Name: "destroy-members", Do: stopstart.During(stopstart.Destroying, stopForGood)},
+		{Name: "destroy-members", Do: downtime.During(downtime.Destroying, stopForGood)},
 	}
 }
 

@@ -13,11 +13,13 @@ import (
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/member/fence"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/patroni/health"
-	"github.com/pgrun/pgrun/roles/internal/procedure/rebuildetcd/rebuildstate"
 	"github.com/pgrun/pgrun/roles/internal/procedure/region"
 	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart"
+	"github.com/pgrun/pgrun/roles/internal/state/downtime"
+	"github.com/pgrun/pgrun/roles/internal/state/rebuildstate"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -36,12 +38,12 @@ func (s steps) awaitEtcd(ctx context.Context, t *runner.Target) (state pauseStat
 
 // startLeader makes the former leader the leader again, before any other member runs. With -e force=true, all members
 // check that no other primary runs, because any of them may take over.
-func (s steps) startLeader(ctx context.Context, t *runner.Target, _ stopstart.Record) error {
+func (s steps) startLeader(ctx context.Context, t *runner.Target, _ downtime.Record) error {
 	state, err := s.awaitEtcd(ctx, t)
 	if err != nil {
 		return err
 	}
-	if err := region.RefuseFenced(ctx, t); err != nil {
+	if err := fence.Refuse(ctx, t); err != nil {
 		return err
 	}
 	wasLeader := state.Leader == t.Host.Name
@@ -133,7 +135,7 @@ func untilLeader(k patronikit.Kit) modules.Until {
 }
 
 // Bounded: it leaves a replica that needs more than a minute to the background.
-func (s steps) startMember(ctx context.Context, t *runner.Target, record stopstart.Record) error {
+func (s steps) startMember(ctx context.Context, t *runner.Target, record downtime.Record) error {
 	if !record.HasMember() {
 		return nil
 	}

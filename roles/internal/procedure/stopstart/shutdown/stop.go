@@ -9,12 +9,12 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
-	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart"
+	"github.com/pgrun/pgrun/roles/internal/state/downtime"
 	"github.com/pgrun/pgrun/runner"
 )
 
 func (s steps) checkStop(ctx context.Context, t *runner.Target) error {
-	record, err := stopstart.Read(ctx, t, t.Cluster)
+	record, err := downtime.Read(ctx, t, t.Cluster)
 	if err != nil {
 		return err
 	}
@@ -55,7 +55,7 @@ func (s steps) checkStop(ctx context.Context, t *runner.Target) error {
 }
 
 // pauseCluster pauses Patroni, and records on each running member which one is the leader.
-func (s steps) pauseCluster(ctx context.Context, t *runner.Target, record stopstart.Record) error {
+func (s steps) pauseCluster(ctx context.Context, t *runner.Target, record downtime.Record) error {
 	snapshot := s.reachedKit(t).TakeSnapshot(ctx, t)
 	// An earlier run has paused and stopped the members, and perhaps etcd too.
 	if len(snapshot.Clusters) == 0 && record.Leader != "" {
@@ -91,7 +91,7 @@ func whyNotPaused(state pauseState, snapshot rest.Snapshot) string {
 	return ""
 }
 
-func stopLeader(ctx context.Context, t *runner.Target, record stopstart.Record) error {
+func stopLeader(ctx context.Context, t *runner.Target, record downtime.Record) error {
 	if record.Leader != t.Host.Name {
 		return nil
 	}
@@ -112,7 +112,7 @@ func stopLeader(ctx context.Context, t *runner.Target, record stopstart.Record) 
 	return verifyShutdown(ctx, t, i)
 }
 
-func stopMember(ctx context.Context, t *runner.Target, _ stopstart.Record) error {
+func stopMember(ctx context.Context, t *runner.Target, _ downtime.Record) error {
 	i, err := patronikit.FindInstallation(ctx, t.Observer)
 	if err != nil {
 		return err

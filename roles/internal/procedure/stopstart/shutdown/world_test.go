@@ -22,6 +22,7 @@ import (
 	"github.com/pgrun/pgrun/roles/etcd"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/api/etcdtest"
+	"github.com/pgrun/pgrun/roles/internal/procedure/attach"
 	"github.com/pgrun/pgrun/roles/patroni"
 	"github.com/pgrun/pgrun/roles/pgbouncer"
 	"github.com/pgrun/pgrun/roles/pki"
@@ -316,11 +317,12 @@ func newInventory(name string, hosts ...roletest.Host) roletest.Cluster {
 		hosts[i].Sections = map[string]string{"cluster": "{name: " + name + ", postgres_version: 17}"}
 	}
 	return roletest.Cluster{Name: name, Hosts: hosts, Registry: runner.Registry{
-		{Name: "cluster", New: cluster.New},
+		{Name: "cluster", New: cluster.New, Extend: attach.Cluster},
 		{Name: "pki", New: pki.New},
 		{Name: "etcd", Group: "etcd", New: etcd.New, Reads: []string{"pki"}},
 		{Name: "postgres", Group: "postgres", New: postgres.New, Reads: []string{"cluster", "pki"}},
-		{Name: "patroni", Group: "postgres", New: withPassword, Reads: []string{"cluster", "pgbouncer", "pki", "postgres"}},
+		{Name: "patroni", Group: "postgres", New: withPassword, Extend: attach.Patroni,
+			Reads: []string{"cluster", "pgbouncer", "pki", "postgres"}},
 		{Name: "pgbouncer", Group: "poolers", New: pgbouncer.New, Reads: []string{"cluster", "pki", "postgres"}},
 		{Name: "archiver", Group: "postgres", New: func() runner.Role { return &archiver{} }},
 	}}
