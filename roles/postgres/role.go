@@ -108,8 +108,8 @@ type Role struct {
 func New() runner.Role { return &Role{DataDir: storage.PackagedRoot, Port: 5432} }
 
 // Adapt implements runner.Adapter for cluster.hardening and cluster.postgres_version.
-func (r *Role) Adapt(section runner.Role) runner.Role {
-	c, ok := section.(*cluster.Role)
+func (r *Role) Adapt(sections map[string]runner.Role) runner.Role {
+	c, ok := sections[cluster.Name].(*cluster.Role)
 	if !ok {
 		return r
 	}

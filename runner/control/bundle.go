@@ -11,6 +11,7 @@ import (
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 	bundlestore "github.com/pgrun/pgrun/internal/packages/bundle/store"
+	"github.com/pgrun/pgrun/internal/run/placement"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
@@ -219,7 +220,7 @@ func (p *Plan) selectBundleHosts() (downloader *inventory.Host, users []string) 
 	var clusters []string
 	for _, host := range chosen {
 		if o.Inventory.InKnownGroup(host) {
-			clusters = append(clusters, clusterName(host))
+			clusters = append(clusters, placement.ClusterName(host))
 		} else if o.Inventory.InKnownGroup(downloader) {
 			downloader = host
 		}
@@ -228,7 +229,7 @@ func (p *Plan) selectBundleHosts() (downloader *inventory.Host, users []string) 
 		downloader = o.Inventory.Host("localhost")
 	}
 	return downloader, hostNames(slices.DeleteFunc(slices.Clone(all), func(h *inventory.Host) bool {
-		return len(clusters) > 0 && !slices.Contains(clusters, clusterName(h))
+		return len(clusters) > 0 && !slices.Contains(clusters, placement.ClusterName(h))
 	}))
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/run/placement"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -70,7 +71,7 @@ func resolveFleet(inv *inventory.Inventory, registry runner.Registry, involved [
 	}
 	f.groupPeers()
 	f.setWatchers()
-	f.partners = findPartners(inv)
+	f.partners = placement.FindPartners(inv)
 	f.setPartners()
 	f.collectClaims()
 	f.mergeGuestClaims()
@@ -187,15 +188,16 @@ func (f *fleet) groupPeers() {
 }
 
 func (f *fleet) decodeHost(host *inventory.Host) *member {
-	m := &member{host: host, cluster: clusterName(host), roles: map[string]runner.Role{}, problems: f.problems}
+	m := &member{host: host, cluster: placement.ClusterName(host), roles: map[string]runner.Role{}, problems: f.problems}
 	if !f.inventory.Involved(host) {
 		m.problems = &config.Problems{}
 	}
-	m.peer = runner.Peer{Name: host.Name, Address: f.inventory.ClusterAddress(host, m.problems), Groups: host.Groups, GuestOf: clusterValue(host, guestKey)}
+	m.peer = runner.Peer{Name: host.Name, Address: f.inventory.ClusterAddress(host, m.problems), Groups: host.Groups,
+		GuestOf: placement.OwnerOf(host)}
 	if instance := host.Instance; instance != nil {
 		m.peer.Site, m.peer.Instance, m.peer.Former = instance.Region, instance.ID, instance.Former
 	}
-	m.peer.Site = cmp.Or(clusterValue(host, "site"), m.peer.Site)
+	m.peer.Site = cmp.Or(placement.SiteOf(host), m.peer.Site)
 	if login := host.LoginAddress(); login != m.peer.Address && !login.IsLoopback() { // a loopback address is a tunnel
 		m.peer.Second = login
 	}
@@ -219,27 +221,6 @@ func (f *fleet) decodeSection(entry runner.Entry, n *yaml.Node, problems *config
 		f.sections[sectionKey{entry.Name, n}] = role
 	}
 	return role
-}
-
-// clusterRole is the role whose section holds the cluster's name.
-const clusterRole = "cluster"
-
-// clusterName returns the name of a host's cluster. It reads the raw inventory, because hosts must be grouped into
-// clusters before their settings are decoded.
-func clusterName(host *inventory.Host) string { return cmp.Or(clusterValue(host, "name"), "main") }
-
-// clusterValue returns the value of a key in the cluster section, or "".
-func clusterValue(host *inventory.Host, key string) string {
-	section := host.Section(clusterRole)
-	if section == nil {
-		return ""
-	}
-	for i := 0; i+1 < len(section.Content); i += 2 {
-		if section.Content[i].Value == key && !config.IsNull(section.Content[i+1]) {
-			return section.Content[i+1].Value
-		}
-	}
-	return ""
 }
 
 // extendedRole returns what acts for a host's section, or nil if the host lacks the role.
@@ -284,18 +265,18 @@ func involvedHosts(inv *inventory.Inventory, plays []PlannedPlay) []*inventory.H
 	for _, planned := range plays {
 		for _, name := range planned.Hosts {
 			if !chosen[name] {
-				chosen[name], clusters[shares.root(clusterName(inv.Host(name)))] = true, true
+				chosen[name], clusters[shares.root(placement.ClusterName(inv.Host(name)))] = true, true
 			}
 		}
 	}
 	// include the partner cluster: an error in its inventory would remove its access to this cluster
-	for cluster, other := range findPartners(inv) {
+	for cluster, other := range placement.FindPartners(inv) {
 		if clusters[shares.root(cluster)] {
 			clusters[shares.root(other)] = true
 		}
 	}
 	return lists.Filter(inv.Hosts, func(host *inventory.Host) bool {
-		return chosen[host.Name] || clusters[shares.root(clusterName(host))] && inv.InKnownGroup(host)
+		return chosen[host.Name] || clusters[shares.root(placement.ClusterName(host))] && inv.InKnownGroup(host)
 	})
 }
 

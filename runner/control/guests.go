@@ -6,12 +6,10 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/run/placement"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
 )
-
-// guestKey is the key in a guest's cluster section that names the owner of its machine.
-const guestKey = "guest_of"
 
 // mergeGuestClaims makes the owner of each shared machine open the ports and install the packages that its guests need.
 // A guest is a host of another cluster that uses the owner's machine.
@@ -47,34 +45,39 @@ func (f *fleet) checkUndeclaredGuests() {
 			machines[machine] = m
 		case first.cluster != m.cluster && (f.inventory.Involved(m.host) || f.inventory.Involved(first.host)):
 			f.problems.Add(m.host.Pos(), "", "%s and %s are the same machine in two clusters: if %[1]s was set up first, set "+
-				"`%[3]s: %[1]s` in the cluster section of %[2]s", first.host.Name, m.host.Name, guestKey)
+				"`%[3]s: %[1]s` in the cluster section of %[2]s", first.host.Name, m.host.Name, placement.GuestKey)
 		}
 	}
 }
 
 // checkOwner reports whether guest may share the machine of the host named in its cluster.guest_of.
 func (f *fleet) checkOwner(guest *member) bool {
-	v, name := f.roleView(guest, clusterRole), guest.peer.GuestOf
+	v, name := f.roleView(guest, placement.ClusterRole), guest.peer.GuestOf
 	switch owner := f.byName[name]; {
 	case owner == nil:
-		v.Problem(guestKey, "the inventory has no host %q: name the backup host of another cluster", name)
+		v.Problem(placement.GuestKey, "the inventory has no host %q: name the backup host of another cluster", name)
 	case owner.cluster == guest.cluster:
-		v.Problem(guestKey, "%s is in the same cluster (%s) as this host: name the backup host of another cluster", name,
+		v.Problem(placement.GuestKey,
+			"%s is in the same cluster (%s) as this host: name the backup host of another cluster", name,
 			guest.cluster)
 	case owner.peer.Guest():
-		v.Problem(guestKey, "%s is itself a guest on another host's machine: set guest_of to that host, %s",
+		v.Problem(placement.GuestKey, "%s is itself a guest on another host's machine: set guest_of to that host, %s",
 			name, owner.peer.GuestOf)
 	case !f.isBackupOnly(guest):
-		v.Problem(guestKey, "is only for a dedicated backup host: put %s in the group %s and in no other pgrun group",
+		v.Problem(placement.GuestKey,
+			"is only for a dedicated backup host: put %s in the group %s and in no other pgrun group",
 			guest.peer.Name, runner.Backups)
 	case !f.isBackupOnly(owner): // etcd and Prometheus may trust any local user
-		v.Problem(guestKey, "%s must be a dedicated backup host, because cluster %s could reach any other service on it: "+
-			"put the host in the group %s and in no other pgrun group", name, guest.cluster, runner.Backups)
+		v.Problem(placement.GuestKey,
+			"%s must be a dedicated backup host, because cluster %s could reach any other service on it: "+
+				"put the host in the group %s and in no other pgrun group", name, guest.cluster, runner.Backups)
 	case !requiresClientCerts(owner) || !requiresClientCerts(guest):
-		v.Problem(guestKey, "needs pki.members: true in the clusters %s and %s: both accept connections from the address "+
-			"of %s, so only certificates keep one cluster out of the other's etcd", owner.cluster, guest.cluster, name)
+		v.Problem(placement.GuestKey,
+			"needs pki.members: true in the clusters %s and %s: both accept connections from the address "+
+				"of %s, so only certificates keep one cluster out of the other's etcd", owner.cluster, guest.cluster, name)
 	case owner.peer.Address != guest.peer.Address:
-		v.Problem(guestKey, "%s has the address %s, but %s has %s: they are the same machine, so give both the same address",
+		v.Problem(placement.GuestKey,
+			"%s has the address %s, but %s has %s: they are the same machine, so give both the same address",
 			name, owner.peer.Address, guest.peer.Name, guest.peer.Address)
 	default:
 		return true
@@ -150,11 +153,11 @@ type clusterSets map[string]string
 func clusterSetsOf(inv *inventory.Inventory) clusterSets {
 	s := clusterSets{}
 	for _, host := range inv.Hosts {
-		owner := inv.Host(clusterValue(host, guestKey))
+		owner := inv.Host(placement.OwnerOf(host))
 		if owner == nil {
 			continue
 		}
-		if from, to := s.root(clusterName(host)), s.root(clusterName(owner)); from != to {
+		if from, to := s.root(placement.ClusterName(host)), s.root(placement.ClusterName(owner)); from != to {
 			s[from] = to
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/run/placement"
 	"github.com/pgrun/pgrun/inventory"
 )
 
@@ -50,7 +51,8 @@ func identifyLocalHost(inv *inventory.Inventory, as string) (string, error) {
 func hostsWithAddress(inv *inventory.Inventory, mine []netip.Addr) []string {
 	var found []string
 	for _, host := range inv.Hosts {
-		if clusterValue(host, guestKey) == "" && slices.Contains(mine, inv.ClusterAddress(host, &config.Problems{})) { // problems are reported later
+		if placement.OwnerOf(host) == "" &&
+			slices.Contains(mine, inv.ClusterAddress(host, &config.Problems{})) { // problems are reported later
 			found = append(found, host.Name)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/internal/aws/roster"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/run/placement"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/internal/status/diagnosis"
 	"github.com/pgrun/pgrun/inventory"
@@ -39,7 +40,7 @@ func AskForLostRegions(ctx context.Context, o Options) error {
 	for i, name := range hosts {
 		connection, err := o.Inventory.ResolveConnection(ctx, o.Inventory.Host(name))
 		if failures[i] = err; err == nil {
-			setup := wire.Setup{Host: name, Cluster: clusterName(o.Inventory.Host(name))}
+			setup := wire.Setup{Host: name, Cluster: placement.ClusterName(o.Inventory.Host(name))}
 			group.Go(func() { failures[i] = r.readInstanceLists(ctx, connection, setup) })
 		}
 	}

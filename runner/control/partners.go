@@ -11,40 +11,12 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/guard/partner"
+	"github.com/pgrun/pgrun/internal/run/placement"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/internal/status/diagnosis"
-	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
 )
-
-// standbyKey is the key in the cluster section that names the initial source of a standby cluster. Its value is a
-// cluster name or a URI; their syntax never overlaps.
-const standbyKey = "standby_of"
-
-// standbySources maps each standby cluster to its source.
-func standbySources(inv *inventory.Inventory) map[string]string {
-	of := map[string]string{}
-	for _, host := range slices.Backward(inv.Hosts) { // the first host wins
-		if source := clusterValue(host, standbyKey); source != "" && inv.InKnownGroup(host) {
-			of[clusterName(host)] = source
-		}
-	}
-	return of
-}
-
-// findPartners maps each standby cluster to its source in the inventory, and each source to its standby.
-func findPartners(inv *inventory.Inventory) map[string]string {
-	of, other := standbySources(inv), map[string]string{}
-	for _, standby := range slices.Sorted(maps.Keys(of)) {
-		source := of[standby]
-		known := slices.ContainsFunc(inv.Hosts, func(h *inventory.Host) bool { return clusterName(h) == source })
-		if known && of[source] == "" && other[source] == "" {
-			other[standby], other[source] = source, standby
-		}
-	}
-	return other
-}
 
 // setPartners gives each host a description of its cluster's standby or source cluster.
 func (f *fleet) setPartners() {
@@ -65,14 +37,15 @@ func (f *fleet) setPartners() {
 
 // checkPartners reports invalid values of standby_of.
 func (f *fleet) checkPartners() {
-	of := standbySources(f.inventory)
+	of := placement.StandbySources(f.inventory)
 	for _, cluster := range slices.Sorted(maps.Keys(of)) {
 		for _, m := range f.managedMembers(cluster) {
-			v := f.roleView(m, clusterRole)
+			v := f.roleView(m, placement.ClusterRole)
 			switch source := of[cluster]; {
-			case clusterValue(m.host, standbyKey) != source:
-				v.Problem(standbyKey, "differs between %s and other hosts of %s: set it once, in a group with all hosts of the "+
-					"cluster", m.host.Name, cluster)
+			case placement.StandbyOf(m.host) != source:
+				v.Problem(placement.StandbyKey,
+					"differs between %s and other hosts of %s: set it once, in a group with all hosts of the "+
+						"cluster", m.host.Name, cluster)
 			case f.partners[cluster] == "" && !strings.ContainsAny(source, ":=."): // the role validates a URI
 				f.reportInvalidPartner(v, of)
 			}
@@ -83,51 +56,27 @@ func (f *fleet) checkPartners() {
 func (f *fleet) reportInvalidPartner(v *runner.View, of map[string]string) {
 	switch source := of[v.Cluster]; {
 	case source == v.Cluster:
-		v.Problem(standbyKey, "%s cannot be a standby of itself: set standby_of only for the hosts of the standby cluster, "+
-			"and give them a cluster.name of their own", source)
+		v.Problem(placement.StandbyKey,
+			"%s cannot be a standby of itself: set standby_of only for the hosts of the standby cluster, "+
+				"and give them a cluster.name of their own", source)
 	case of[source] == v.Cluster:
-		v.Problem(standbyKey, "%s and %s are standbys of each other, so neither would accept writes: remove standby_of "+
-			"from one of them", v.Cluster, source)
+		v.Problem(placement.StandbyKey,
+			"%s and %s are standbys of each other, so neither would accept writes: remove standby_of "+
+				"from one of them", v.Cluster, source)
 	case of[source] != "":
-		v.Problem(standbyKey, "%s is a standby cluster itself, and pgrun does not support chains or cycles: name a cluster "+
-			"that does not set standby_of", source)
+		v.Problem(placement.StandbyKey,
+			"%s is a standby cluster itself, and pgrun does not support chains or cycles: name a cluster "+
+				"that does not set standby_of", source)
 	case f.partners[source] != "":
-		v.Problem(standbyKey, "%s already has the standby cluster %s and can have only one: for more copies, add members "+
-			"to the existing standby cluster",
+		v.Problem(placement.StandbyKey,
+			"%s already has the standby cluster %s and can have only one: for more copies, add members "+
+				"to the existing standby cluster",
 			source, f.partners[source])
 	case len(f.inventory.Lookup().Gaps()) > 0: // the source may be in that region; see validateLostRegions
 	default:
-		v.Problem(standbyKey, "the inventory has no cluster %q%s: use the cluster.name of another cluster, or "+
+		v.Problem(placement.StandbyKey, "the inventory has no cluster %q%s: use the cluster.name of another cluster, or "+
 			"postgresql://HOST:PORT for a server that pgrun does not manage", source,
 			config.DidYouMean(source, slices.Sorted(maps.Keys(f.clusters))))
-	}
-}
-
-// checkReplicatedSecrets reports secrets that differ between a cluster and its standby in the inventory. It compares
-// only secrets that replication copies, such as database passwords.
-func (p *Plan) checkReplicatedSecrets(ctx context.Context) {
-	f := p.fleet
-	if p.options.Shows {
-		return
-	}
-	for _, cluster := range p.clustersOf(p.Hosts) {
-		here, there := f.clusters[cluster]["postgres"], f.clusters[f.partners[cluster]]["postgres"]
-		if len(here) == 0 || len(there) == 0 {
-			continue
-		}
-		a, b := f.byName[here[0].Name], f.byName[there[0].Name]
-		for _, role := range p.sectionsFor(a) {
-			replicator, is := a.roles[role].(runner.Replicator)
-			if !is {
-				continue
-			}
-			for _, key := range replicator.Replicated() {
-				if p.needsSecret(a, role+"."+key) && f.secretsDiffer(ctx, a.host, b.host, role, key) {
-					f.roleView(a, role).Problem(key, "differs between %s and %s, but a standby cluster replicates the database "+
-						"roles of its source: set this option once, for the hosts of both clusters", a.cluster, b.cluster)
-				}
-			}
-		}
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/internal/change/revision"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/run/openssh"
+	"github.com/pgrun/pgrun/internal/run/placement"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
@@ -127,9 +128,8 @@ func Prepare(ctx context.Context, o Options) (*Plan, error) {
 		p.buildSetup(ctx, p.fleet.byName[name])
 	}
 	p.attachBundles()
-	p.checkMonitorPasswords(ctx)
+	p.checkSharedSecrets(ctx)
 	p.checkReplicatedSecrets(ctx)
-	p.checkBucketPasswords(ctx)
 	p.resolveSourceLogins(ctx)
 	return p, o.Problems.Err()
 }
@@ -319,7 +319,7 @@ func (p *Plan) sectionsFor(m *member) []string {
 			add(entry.Name)
 		}
 		_, journal := m.roles[entry.Name].(runner.JournalKeeper)
-		if _, turn := m.roles[entry.Name].(runner.TurnKeeper); turn || journal || entry.Name == clusterRole {
+		if _, turn := m.roles[entry.Name].(runner.TurnKeeper); turn || journal || entry.Name == placement.ClusterRole {
 			add(entry.Name)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/change/revision"
+	"github.com/pgrun/pgrun/internal/guard/traits"
 	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -112,7 +113,7 @@ func (r *run) checkReversals(v *review) *advice.Problem {
 	if len(stale) == 0 {
 		return nil
 	}
-	return refuseStale(v.cluster, stale, accepted)
+	return refuseStale(r.plan.options.Registry, v.cluster, stale, accepted)
 }
 
 // findReversals returns each key once for each revision that it reverts, the oldest revision first.
@@ -136,16 +137,13 @@ func (v *review) findReversals() (all []revision.Reversal) {
 	return all
 }
 
-// caKey is the key whose old value would also keep the run from reaching the services.
-const caKey = "pki.ca_certificate"
-
-func refuseStale(cluster string, stale, accepted []revision.Reversal) *advice.Problem {
+func refuseStale(registry runner.Registry, cluster string, stale, accepted []revision.Reversal) *advice.Problem {
 	var proofs, numbers []string
 	why := describeReversals(stale)
 	for _, found := range stale {
 		proofs = append(proofs, found.Proofs...)
-		if found.Key == caKey {
-			why += "\nThe hosts trust another CA than this inventory has."
+		if known, key := traits.OfKey(registry, found.Key); known.IfStale[key] != "" {
+			why += "\n" + known.IfStale[key]
 		}
 	}
 	for _, found := range slices.Concat(accepted, stale) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/change/secretuse"
+	"github.com/pgrun/pgrun/internal/guard/traits"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -47,18 +48,12 @@ func (p *Plan) resolveSecrets(ctx context.Context, m *member, role string, secti
 		return files.ResolveTexts(ctx, section, role)
 	}
 	resolved, err := files.ResolveNeeded(ctx, section, role, func(path string) bool { return p.needsSecret(m, path) })
-	return resolved, adviseOnLostCAKey(err)
-}
-
-// adviseOnLostCAKey adds the way out to an error about the one secret that no host has.
-func adviseOnLostCAKey(err error) error {
 	if list, isList := errors.AsType[*config.Error](err); isList {
 		for i, problem := range list.Problems {
-			if problem.Path == "pki.ca_key" {
-				list.Problems[i].Message += ". If the key is lost, remove ca_key, create a new CA with `pgrun init --next`, " +
-					"and run `pgrun rotate-ca.yml`"
+			if known, key := traits.OfKey(p.options.Registry, problem.Path); known.IfUnreadable[key] != "" {
+				list.Problems[i].Message += ". " + known.IfUnreadable[key]
 			}
 		}
 	}
-	return err
+	return resolved, err
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
+	"github.com/pgrun/pgrun/internal/run/placement"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
@@ -34,7 +35,7 @@ func (p *Plan) withoutSource(allowed []string) []string {
 	inv := p.options.Inventory
 	var clusters []string
 	for _, host := range inv.Hosts {
-		if name := clusterName(host); inv.InKnownGroup(host) && !slices.Contains(clusters, name) {
+		if name := placement.ClusterName(host); inv.InKnownGroup(host) && !slices.Contains(clusters, name) {
 			clusters = append(clusters, name)
 		}
 	}
@@ -43,7 +44,8 @@ func (p *Plan) withoutSource(allowed []string) []string {
 			"the source", p.source, config.DidYouMean(p.source, clusters))
 		return nil
 	}
-	allowed = slices.DeleteFunc(allowed, func(host string) bool { return clusterName(inv.Host(host)) == p.source })
+	allowed = slices.DeleteFunc(allowed,
+		func(host string) bool { return placement.ClusterName(inv.Host(host)) == p.source })
 	if !slices.ContainsFunc(allowed, p.isInKnownGroup) {
 		p.options.Problems.Add(config.Pos{File: "-e"}, "", "%s cannot be a copy of itself, and the run has no other "+
 			"cluster: give the copy hosts and a cluster.name of its own, and select those hosts with -l", p.source)

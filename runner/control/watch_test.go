@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/run/placement"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -49,7 +50,7 @@ all:
 		"db2": {watched},
 	} {
 		l := newLab(t)
-		l.more = runner.Registry{{Name: monitorRole, New: func() runner.Role { return &lookout{} }}}
+		l.more = runner.Registry{{Name: placement.MonitorRole, New: func() runner.Role { return &lookout{} }}}
 		_, problems := l.run(inv, "- {hosts: all, roles: [{role: pgmonitor, action: status}]}\n", func(o *Options) { o.Limit, o.Check, o.Shows = limit, true, true })
 		var reported []string
 		for _, e := range l.events {

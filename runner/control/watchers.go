@@ -1,53 +1,16 @@
 package control
 
 import (
-	"context"
 	"maps"
 	"slices"
 	"strings"
 
-	"gopkg.in/yaml.v3"
-
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/run/placement"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
 )
-
-// The role and key of the setting pgmonitor.watched_by, which names the cluster whose monitor hosts monitor this
-// cluster.
-const (
-	monitorRole = "pgmonitor"
-	watchedKey  = "watched_by"
-)
-
-// watchedBy returns a host's pgmonitor.watched_by option. It reads the raw inventory, because the option is needed
-// before the role settings are decoded.
-func watchedBy(host *inventory.Host) string {
-	if _, name := config.Get(host.Section(monitorRole), watchedKey); name != nil && !config.IsNull(name) {
-		return name.Value
-	}
-	return ""
-}
-
-func isMonitor(host *inventory.Host) bool { return slices.Contains(host.Groups, runner.Monitors) }
-
-// findWatchers maps each externally monitored cluster to the cluster that monitors it. A cluster is externally
-// monitored if it sets watched_by and has no monitor host of its own.
-func findWatchers(inv *inventory.Inventory) map[string]string {
-	by := map[string]string{}
-	for _, host := range slices.Backward(inv.Hosts) { // the first host wins
-		if name := watchedBy(host); name != "" && inv.InKnownGroup(host) {
-			by[clusterName(host)] = name
-		}
-	}
-	for _, host := range inv.Hosts {
-		if isMonitor(host) {
-			delete(by, clusterName(host))
-		}
-	}
-	return by
-}
 
 // externalMonitors returns the hosts in another cluster that monitor the given cluster.
 func (f *fleet) externalMonitors(cluster string) []runner.Peer {
@@ -65,7 +28,7 @@ func (f *fleet) allowedPeers(cluster, group string) []runner.Peer {
 // setWatchers gives each host the addresses of the monitor hosts in another cluster that scrape it. It must run before
 // the roles' Claims methods, which use these addresses.
 func (f *fleet) setWatchers() {
-	f.watchers = findWatchers(f.inventory)
+	f.watchers = placement.FindWatchers(f.inventory)
 	for _, m := range f.members {
 		for _, monitor := range f.externalMonitors(m.cluster) {
 			m.watch.By = append(m.watch.By, monitor.Address)
@@ -94,7 +57,7 @@ func (p *Plan) setWatchedClusters(plays []PlannedPlay) {
 		}
 	}
 	for _, m := range f.members {
-		if isMonitor(m.host) {
+		if placement.IsMonitor(m.host) {
 			m.watch.Unread = f.inventory.Unread()
 		}
 	}
@@ -137,7 +100,7 @@ func (p *Plan) findMonitoring(plays []PlannedPlay) {
 	p.monitoring = map[string]bool{}
 	for _, planned := range plays {
 		for _, entry := range planned.Play.Roles {
-			if entry.Role != monitorRole || p.options.Shows {
+			if entry.Role != placement.MonitorRole || p.options.Shows {
 				continue
 			}
 			for _, host := range planned.Hosts {
@@ -151,14 +114,14 @@ func (p *Plan) findMonitoring(plays []PlannedPlay) {
 // valid even if --limit excludes them, because an error would drop them from the scrape targets.
 func (p *Plan) monitoredHosts() []*inventory.Host {
 	inv := p.options.Inventory
-	by, collecting := findWatchers(inv), map[string]bool{}
+	by, collecting := placement.FindWatchers(inv), map[string]bool{}
 	for name := range p.monitoring {
-		if host := inv.Host(name); isMonitor(host) {
-			collecting[clusterName(host)] = true
+		if host := inv.Host(name); placement.IsMonitor(host) {
+			collecting[placement.ClusterName(host)] = true
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(inv.Hosts), func(host *inventory.Host) bool {
-		return !collecting[by[clusterName(host)]] || !inv.InKnownGroup(host)
+		return !collecting[by[placement.ClusterName(host)]] || !inv.InKnownGroup(host)
 	})
 }
 
@@ -171,7 +134,7 @@ func (p *Plan) validateMonitored() {
 			continue
 		}
 		for _, entry := range p.options.Registry {
-			if _, ok := m.roles[entry.Name].(runner.Rotator); ok || entry.Name == clusterRole {
+			if _, ok := m.roles[entry.Name].(runner.Rotator); ok || entry.Name == placement.ClusterRole {
 				m.roles[entry.Name].Validate(p.fleet.roleView(m, entry.Name))
 			}
 		}
@@ -184,90 +147,23 @@ func (f *fleet) checkWatchers() {
 		by := f.watchers[cluster]
 		lost := slices.IndexFunc(f.members, func(m *member) bool {
 			return m.cluster == by && m.isolated &&
-				isMonitor(m.host)
+				placement.IsMonitor(m.host)
 		})
 		for _, m := range f.managedMembers(cluster) {
-			switch v := f.roleView(m, monitorRole); {
-			case watchedBy(m.host) != by:
-				v.Problem(watchedKey, "is %s for other hosts of %s, but not for %s: set it once, in the group \"all\" or in "+
-					"another group with all hosts of the cluster", by, cluster, m.host.Name)
+			switch v := f.roleView(m, placement.MonitorRole); {
+			case placement.WatchedBy(m.host) != by:
+				v.Problem(placement.WatchedKey,
+					"is %s for other hosts of %s, but not for %s: set it once, in the group \"all\" or in "+
+						"another group with all hosts of the cluster", by, cluster, m.host.Name)
 			case lost >= 0:
-				v.Problem(watchedKey, "the monitor host %s of %s has no address of its own, "+
+				v.Problem(placement.WatchedKey, "the monitor host %s of %s has no address of its own, "+
 					"so cluster %s cannot allow it to connect: run without --limit to see the inventory errors of that host",
 					f.members[lost].host.Name, by, cluster)
 			case len(m.watch.By) == 0:
-				v.Problem(watchedKey, "the inventory has no cluster %q with a host in the group %s: use the cluster.name of the "+
-					"cluster that contains the monitor hosts", by, runner.Monitors)
+				v.Problem(placement.WatchedKey,
+					"the inventory has no cluster %q with a host in the group %s: use the cluster.name of the "+
+						"cluster that contains the monitor hosts", by, runner.Monitors)
 			}
-		}
-	}
-}
-
-// checkMonitorPasswords reports clusters whose exporters would reject the monitor hosts of another cluster.
-func (p *Plan) checkMonitorPasswords(ctx context.Context) {
-	f := p.fleet
-	for _, cluster := range slices.Sorted(maps.Keys(f.watchers)) {
-		for _, monitor := range f.externalMonitors(cluster) {
-			for _, m := range f.managedMembers(cluster) {
-				if !p.needsSecret(m, monitorRole+".password") {
-					continue
-				}
-				if (p.monitoring[m.host.Name] || p.monitoring[monitor.Name]) && f.secretsDiffer(ctx, m.host,
-					f.byName[monitor.Name].host, monitorRole, "password") {
-					f.roleView(m, monitorRole).Problem("password", "differs between %s and its monitor host %s, so no metrics would "+
-						"be collected: set a single password in the group \"all\"", cluster, monitor.Name)
-				}
-			}
-		}
-	}
-}
-
-// secretsDiffer reports whether a secret option has different values on two hosts. If both hosts get the option from
-// the same definition, the secret is not read.
-func (f *fleet) secretsDiffer(ctx context.Context, a, b *inventory.Host, role, key string) bool {
-	_, one := config.Get(a.Section(role), key)
-	_, other := config.Get(b.Section(role), key)
-	return f.valuesDiffer(ctx, one, other, role+"."+key)
-}
-
-func (f *fleet) valuesDiffer(ctx context.Context, one, other *yaml.Node, path string) bool {
-	if one == other || one == nil || other == nil {
-		return one != other
-	}
-	one, err := f.inventory.Files.Resolve(ctx, one, path)
-	if err == nil {
-		other, err = f.inventory.Files.Resolve(ctx, other, path)
-	}
-	f.problems.Absorb(err)
-	return err == nil && one.Value != other.Value
-}
-
-// checkBucketPasswords reports a backup host whose own password would also apply to the repository in S3. The database
-// hosts could not archive to a repository that it creates.
-func (p *Plan) checkBucketPasswords(ctx context.Context) {
-	const role, key = "pgbackrest", "cipher_pass"
-	findPassword := func(m *member) *yaml.Node {
-		_, s3 := config.Get(m.host.Section(role), "s3")
-		if s3 == nil || s3.Kind != yaml.MappingNode {
-			return nil
-		}
-		_, password := config.Get(s3, key)
-		if password == nil {
-			_, password = config.Get(m.host.Section(role), key)
-		}
-		return password
-	}
-	f := p.fleet
-	for _, cluster := range p.clustersOf(p.Hosts) {
-		takers, members := f.clusters[cluster][runner.Backups], f.clusters[cluster]["postgres"]
-		if p.options.Shows || len(takers) == 0 || len(members) == 0 {
-			continue
-		}
-		a, b := f.byName[takers[0].Name], f.byName[members[0].Name]
-		if slices.Contains(p.sectionsFor(a), role) && p.needsSecret(a, role+"."+key) &&
-			f.valuesDiffer(ctx, findPassword(a), findPassword(b), role+"."+key) {
-			f.roleView(a, role).Problem("s3", "would have different passwords on %s and %s: set pgbackrest.s3.cipher_pass "+
-				"once, for all hosts", takers[0].Name, members[0].Name)
 		}
 	}
 }
@@ -296,14 +192,14 @@ func (f *fleet) warnUnmonitored() {
 	f.problems.Warn(first.host.Pos(), "",
 		"no monitor host watches %s: set `%s: {%s: %s}` in the group \"all\" to use the monitor hosts of %[4]s. site.yml "+
 			"then installs exporters on the newly monitored hosts and restarts their etcd, one member at a time",
-		joinFirstFew(clusters), monitorRole, watchedKey, watching[0])
+		joinFirstFew(clusters), placement.MonitorRole, placement.WatchedKey, watching[0])
 }
 
 // warnAboutWatchers checks clusters that another cluster monitors. It warns if the run excludes the monitor hosts. It
 // also warns if the shared exporter password would be sent without TLS.
 func (p *Plan) warnAboutWatchers() {
 	f := p.fleet
-	applies := func(m *member) bool { return slices.Contains(p.applies[m.host.Name], monitorRole) }
+	applies := func(m *member) bool { return slices.Contains(p.applies[m.host.Name], placement.MonitorRole) }
 	for _, cluster := range slices.Sorted(maps.Keys(f.watchers)) {
 		if !slices.ContainsFunc(f.managedMembers(cluster), applies) {
 			continue
@@ -338,8 +234,8 @@ func (p *Plan) inviteWatchers(plays []PlannedPlay, allowed []string) {
 	var missing []string
 	needed, meant := p.watchersOf(allowed)
 	for _, host := range o.Inventory.Hosts {
-		switch cluster := clusterName(host); {
-		case !isMonitor(host) || !needed[cluster]:
+		switch cluster := placement.ClusterName(host); {
+		case !placement.IsMonitor(host) || !needed[cluster]:
 		case !slices.Contains(allowed, host.Name):
 			missing = append(missing, host.Name)
 		case !meant[cluster]:
@@ -365,11 +261,11 @@ func (p *Plan) inviteWatchers(plays []PlannedPlay, allowed []string) {
 // the set "meant" holds the hosts' own clusters. Monitor hosts among the given hosts are ignored.
 func (p *Plan) watchersOf(hosts []string) (needed, meant map[string]bool) {
 	inv := p.options.Inventory
-	by := findWatchers(inv)
+	by := placement.FindWatchers(inv)
 	needed, meant = map[string]bool{}, map[string]bool{}
 	for _, name := range hosts {
-		if host := inv.Host(name); !isMonitor(host) && inv.InKnownGroup(host) {
-			needed[by[clusterName(host)]], meant[clusterName(host)] = true, true
+		if host := inv.Host(name); !placement.IsMonitor(host) && inv.InKnownGroup(host) {
+			needed[by[placement.ClusterName(host)]], meant[placement.ClusterName(host)] = true, true
 		}
 	}
 	return needed, meant

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/guard/traits"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -66,8 +67,9 @@ func (c tcpCounters) hasLossSince(before tcpCounters) bool {
 // it probes only if this host has lost segments meanwhile, or the controller has lost a host that is not silent.
 func (s *session) watchPacketLoss(ctx context.Context) (report func()) {
 	host, self := s.worker.Host, s.findPeer(s.setup.Host)
-	failed := s.failed
-	if !slices.ContainsFunc(s.peers, func(p runner.Peer) bool { return chooseProbedPort(self, p, failed) != 0 }) {
+	failed, roles := s.failed, listProbedRoles(s.worker.Registry)
+	portOf := func(p runner.Peer) int { return roles.choosePort(self, p, failed) }
+	if !slices.ContainsFunc(s.peers, func(p runner.Peer) bool { return portOf(p) != 0 }) {
 		return func() {}
 	}
 	before := readTCPCounters(ctx, host)
@@ -78,7 +80,7 @@ func (s *session) watchPacketLoss(ctx context.Context) (report func()) {
 		for i, p := range s.peers {
 			isSuspect := hasLoss || slices.Contains(failed, p.Name)
 			if isSuspect && p.Address != self.Address && !slices.Contains(runner.Names(s.silent), p.Name) {
-				group.Go(func() { findings[i] = measureLoss(ctx, host, self, p, failed) })
+				group.Go(func() { findings[i] = measureLoss(ctx, host, self, p, portOf(p)) })
 			}
 		}
 		group.Wait()
@@ -91,8 +93,7 @@ func (s *session) watchPacketLoss(ctx context.Context) (report func()) {
 }
 
 // measureLoss returns the zero value unless the peer answers only at times.
-func measureLoss(ctx context.Context, r modules.Reader, self, peer runner.Peer, failed []string) runner.Finding {
-	port := chooseProbedPort(self, peer, failed)
+func measureLoss(ctx context.Context, r modules.Reader, self, peer runner.Peer, port int) runner.Finding {
 	if port == 0 {
 		return runner.Finding{}
 	}
@@ -110,19 +111,34 @@ func measureLoss(ctx context.Context, r modules.Reader, self, peer runner.Peer, 
 	}.With(fmt.Sprintf("%d of %d attempts to connect to port %d of %s got no answer", lost, fullAttempts, port, peer.Name))
 }
 
-// chooseProbedPort returns the port of the service that logs the least, or 0. It is never Patroni's, whose short listen
-// queue drops connections by itself.
-//
-// HAProxy passes each probe on to the primary, where those of all hosts would delay the clients' logins. So a balancer
-// finds its loss by its own probes, unless it has failed.
-func chooseProbedPort(self, peer runner.Peer, failed []string) int {
-	for _, role := range []string{"postgres", "haproxy", "pgbackrest", "etcd"} {
+// probedRole is a role whose port may be probed.
+type probedRole struct {
+	name string
+	traits.Traits
+}
+
+// probedRoles are in the order of preference.
+type probedRoles []probedRole
+
+func listProbedRoles(registry runner.Registry) (roles probedRoles) {
+	for _, entry := range registry {
+		if known := traits.Of(entry); known.ProbeRank > 0 {
+			roles = append(roles, probedRole{entry.Name, known})
+		}
+	}
+	slices.SortFunc(roles, func(a, b probedRole) int { return a.ProbeRank - b.ProbeRank })
+	return roles
+}
+
+// choosePort returns the port on which to probe a peer, or 0.
+func (roles probedRoles) choosePort(self, peer runner.Peer, failed []string) int {
+	for _, role := range roles {
 		for _, c := range peer.Claims {
 			i := slices.IndexFunc(c.Ports, func(port runner.Port) bool { return port.IsTCPOpenTo(self) })
-			if c.Role != role || c.Guest != "" || i < 0 {
+			if c.Role != role.name || c.Guest != "" || i < 0 {
 				continue
 			}
-			if role == "haproxy" && !slices.Contains(failed, peer.Name) {
+			if role.IsProbedOnlyIfFailed && !slices.Contains(failed, peer.Name) {
 				return 0
 			}
 			return c.Ports[i].Number

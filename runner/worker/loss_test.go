@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/guard/traits"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -38,6 +39,11 @@ func (l *lossyLink) ReadFile(_ context.Context, path string, _ int64) ([]byte, e
 	return []byte(l.snmp), nil
 }
 
+var (
+	self   = runner.Peer{Name: "db1"}
+	probed = probedRoles{{"postgres", traits.Traits{}}, {"haproxy", traits.Traits{IsProbedOnlyIfFailed: true}}}
+)
+
 func TestOnlyRepeatedGapsArePacketLoss(t *testing.T) {
 	peer := runner.Peer{Name: "db3", Address: netip.MustParseAddr("10.0.0.3"), Claims: []runner.Claims{
 		{Role: "patroni", Ports: []runner.Port{{Number: 8008, Groups: []string{"all"}}}},
@@ -58,7 +64,7 @@ func TestOnlyRepeatedGapsArePacketLoss(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			link := &lossyLink{pattern: c.pattern}
-			f := measureLoss(t.Context(), link, runner.Peer{Name: "db1"}, peer, nil)
+			f := measureLoss(t.Context(), link, self, peer, probed.choosePort(self, peer, nil))
 			if f.Code != c.code || link.attempts.Load() != c.attempts || f.Code != "" && f.Link.Port != 5432 {
 				t.Errorf("%s: %+v after %d attempts", name, f, link.attempts.Load())
 			}
@@ -72,7 +78,7 @@ func TestOnlyAFailedBalancerIsProbed(t *testing.T) {
 	}}
 	for failed, want := range map[string]int64{"db2": 0, "lb1": quickAttempts} {
 		link := &lossyLink{pattern: "."}
-		measureLoss(t.Context(), link, runner.Peer{Name: "db1"}, peer, []string{failed})
+		measureLoss(t.Context(), link, self, peer, probed.choosePort(self, peer, []string{failed}))
 		if got := link.attempts.Load(); got != want {
 			t.Errorf("%s has failed: %d connections reach the primary, want %d", failed, got, want)
 		}

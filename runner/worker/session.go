@@ -16,6 +16,7 @@ import (
 	"github.com/pgrun/pgrun/internal/change/revision"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/guard/traits"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/internal/pg/walindex"
 	"github.com/pgrun/pgrun/internal/run/engine"
@@ -189,6 +190,11 @@ func (s *session) applySetup(ctx context.Context, setup *wire.Setup) error {
 		s.sections[name] = role
 	}
 	s.engine.Settings = engine.SecretSettings{Names: setup.SecretSettings, MayHoldSecret: revision.SettingMayHoldSecret}
+	for _, entry := range s.worker.Registry {
+		if traits.Of(entry).WritesSettings {
+			s.engine.Settings.Roles = append(s.engine.Settings.Roles, entry.Name)
+		}
+	}
 	runner.Adapt(s.sections)
 	s.suffix = runner.NewView(setup.Cluster, s.findPeer(setup.Host), nil, nil, nil).Suffix()
 	if err := s.lockHost(ctx, setup); err != nil {

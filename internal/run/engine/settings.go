@@ -12,6 +12,8 @@ import (
 type SecretSettings struct {
 	// Names are such settings of the inventory, in lower case.
 	Names []string
+	// Roles are those that write settings. In other roles' files the same name means something else.
+	Roles []string
 	// MayHoldSecret, if set, judges an old value, whose setting the inventory may no longer have.
 	MayHoldSecret func(name, value string) bool
 }
@@ -23,9 +25,9 @@ var (
 	amountChange  = regexp.MustCompile(`[\w.]+ (?:=|[^,]+ ->) [^,]+`)
 )
 
-// forRole limits s to the roles that write settings. In other files the same name means something else.
+// forRole limits s to the roles that write settings.
 func (s SecretSettings) forRole(role string) SecretSettings {
-	if slices.Contains([]string{"patroni", "postgres", "pgbouncer", "pgbackrest"}, role) {
+	if slices.Contains(s.Roles, role) {
 		return s
 	}
 	return SecretSettings{}
