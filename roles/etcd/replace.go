@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/poll"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/etcd/founding"
@@ -148,15 +149,10 @@ func (m *member) addStep() modules.Module {
 //
 // Bounded: by etcd's five seconds.
 func (m *member) addWithRetry(ctx context.Context, h modules.Host) error {
-	for end := time.Now().Add(20 * time.Second); ; {
+	return poll.Retry(ctx, modules.Pause, pollEvery, 20*time.Second, func() (bool, error) {
 		err := m.peersClient(h.Send).MemberAdd(ctx, m.me.Peer)
-		if !strings.Contains(fmt.Sprint(err), "etcdserver: unhealthy cluster") || time.Now().After(end) {
-			return err
-		}
-		if err := modules.Pause(ctx, pollEvery); err != nil {
-			return err
-		}
-	}
+		return strings.Contains(fmt.Sprint(err), "etcdserver: unhealthy cluster"), err
+	})
 }
 
 // joinBootstrap returns the bootstrap settings for a member that has already been added to the cluster.
@@ -199,20 +195,14 @@ func (m *member) promoteStep() modules.Module {
 
 // Bounded: etcd holds a few keys, whatever the size of the database.
 func (m *member) promoteWhenReady(ctx context.Context, h modules.Host) error {
-	end := time.Now().Add(promoteTimeout)
-	for {
+	return poll.Retry(ctx, modules.Pause, 2*pollEvery, promoteTimeout, func() (bool, error) {
 		err := m.tryPromote(ctx, h)
 		var refused *api.Refusal
 		if err == nil || errors.As(err, &refused) && !refused.NotPromoted() && !refused.Elsewhere() {
-			return err
+			return false, err
 		}
-		if time.Now().After(end) {
-			return fmt.Errorf("%s did not catch up within %s: %w", m.me.Name, promoteTimeout, err)
-		}
-		if err := modules.Pause(ctx, 2*pollEvery); err != nil {
-			return err
-		}
-	}
+		return true, fmt.Errorf("%s did not catch up within %s: %w", m.me.Name, promoteTimeout, err)
+	})
 }
 
 func (m *member) tryPromote(ctx context.Context, h modules.Host) error {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/poll"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
@@ -145,16 +146,11 @@ func (r *Role) leaderLocations(ctx context.Context, t *runner.Target, timeout ti
 	var locations []string
 	var queryErr error
 	ask := func(ctx context.Context, h modules.Host) error {
-		for end := time.Now().Add(timeout); ; {
+		return poll.Retry(ctx, modules.Pause, time.Second, timeout, func() (bool, error) {
 			locations, queryErr = r.queryLocations(ctx, h, t.Observer, others[i])
 			var exit *modules.ExitError
-			if !errors.As(queryErr, &exit) || !isNotAdmitted(exit.Stderr) || time.Now().After(end) {
-				return ctx.Err()
-			}
-			if err := modules.Pause(ctx, time.Second); err != nil {
-				return err
-			}
-		}
+			return errors.As(queryErr, &exit) && isNotAdmitted(exit.Stderr), ctx.Err()
+		})
 	}
 	err := t.Ensure(ctx, modules.Always("tablespaces of the leader", modules.Change{
 		Waits: true, Summary: others[i].Name + " is queried", Deadline: timeout + time.Minute, Apply: ask,

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/poll"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/internal/run/engine"
@@ -58,19 +59,12 @@ func (s *session) surveyAction(ctx context.Context, a wire.Action) wire.Surveyed
 // has reconnected to a restarted etcd.
 //
 // Bounded: a service reconnects to etcd.
-func (s *session) readSurveyOnceSettled(ctx context.Context, a wire.Action) (wire.Surveyed, error) {
-	for began := time.Now(); ; {
-		result, err := s.readSurvey(ctx, a)
-		if err == nil {
-			return result, nil
-		}
-		if !a.After || s.setup.Check || runner.IsRefused(err) || time.Since(began) >= shortSettleTime {
-			return result, err
-		}
-		if err := modules.Pause(ctx, time.Second); err != nil {
-			return result, err
-		}
-	}
+func (s *session) readSurveyOnceSettled(ctx context.Context, a wire.Action) (result wire.Surveyed, err error) {
+	err = poll.Retry(ctx, modules.Pause, time.Second, shortSettleTime, func() (bool, error) {
+		result, err = s.readSurvey(ctx, a)
+		return err != nil && a.After && !s.setup.Check && !runner.IsRefused(err), err
+	})
+	return result, err
 }
 
 // probeActions returns wire.Done.Idle. An error is left to the action's own survey, which reports it.

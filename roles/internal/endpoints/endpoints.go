@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/poll"
 	"github.com/pgrun/pgrun/internal/fault"
 	hostcmd "github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/modules"
@@ -149,19 +150,11 @@ const settleTimeout = 15 * time.Second
 // a timeout.
 func Settle(ctx context.Context, h modules.Host, port int, open bool) error {
 	// Bounded: the rules follow a role that the member already has.
-	for end := time.Now().Add(settleTimeout); ; {
+	// The port may never close: ports stay open in a cluster that is only temporarily without a primary.
+	return poll.Retry(ctx, modules.Pause, 300*time.Millisecond, settleTimeout, func() (bool, error) {
 		closed, err := Update(ctx, h)
-		if err != nil {
-			return err
-		}
-		// The port may never close: ports stay open in a cluster that is only temporarily without a primary.
-		if slices.Contains(closed, port) != open || time.Now().After(end) {
-			return nil
-		}
-		if err := modules.Pause(ctx, 300*time.Millisecond); err != nil {
-			return err
-		}
-	}
+		return err == nil && slices.Contains(closed, port) == open, err
+	})
 }
 
 // Faults returns a fault if the timer that [Install] sets up is not running, or if its service has failed.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/poll"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
@@ -118,17 +119,10 @@ func (j *Job) Follow(ctx context.Context, t *runner.Target) error {
 func (j *Job) Await(ctx context.Context, h modules.Host) error {
 	read := func(ctx context.Context) (gauge.Reading, error) { return j.Read(ctx, h) }
 	err := gauge.Watch(ctx, gauge.Standstill, read, func(ctx context.Context) error {
-		for {
-			// systemd does not respond while it is upgraded, which does not end the work.
-			if isRunning, err := j.IsRunning(ctx, h); err == nil {
-				if !isRunning {
-					return nil
-				}
-			}
-			if err := modules.Pause(ctx, pollInterval); err != nil {
-				return err
-			}
-		}
+		return poll.Until(ctx, modules.Pause, pollInterval, poll.NoTimeout, func() (bool, error) {
+			isRunning, err := j.IsRunning(ctx, h)
+			return err == nil && !isRunning, nil // systemd does not respond while it is upgraded, and the work goes on
+		})
 	})
 	if _, isStill := errors.AsType[*gauge.StandstillError](err); isStill {
 		return j.explainStandstill(ctx, h, err)

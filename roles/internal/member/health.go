@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/poll"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member/handover"
@@ -68,17 +69,13 @@ const maxReloadTime = 4 * time.Second
 // Patroni may be reloading.
 //
 // Bounded: it retries for maxReloadTime.
-func (m Member) InspectForGate(ctx context.Context, o *runner.Observer) (health.Gate, rest.Snapshot) {
+func (m Member) InspectForGate(ctx context.Context, o *runner.Observer) (g health.Gate, snapshot rest.Snapshot) {
 	// Patroni reloads in its next HA loop, which may be after the run that requested the reload has ended.
-	for end := time.Now().Add(maxReloadTime); ; {
-		g, snapshot := m.Inspect(ctx, o.Reader, o.View)
-		if !snapshot.PortClosed() || time.Now().After(end) {
-			return g, snapshot
-		}
-		if err := modules.Pause(ctx, maxReloadTime/8); err != nil {
-			return g, snapshot
-		}
-	}
+	_ = poll.Until(ctx, modules.Pause, maxReloadTime/8, maxReloadTime, func() (bool, error) { // the gate judges
+		g, snapshot = m.Inspect(ctx, o.Reader, o.View)
+		return !snapshot.PortClosed(), nil
+	})
+	return g, snapshot
 }
 
 // Healthy checks the cluster's health before an action that takes a member out of service or changes all members at

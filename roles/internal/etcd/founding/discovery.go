@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/poll"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/pki"
@@ -120,16 +121,10 @@ func (d *discovery) announcementJSON() []byte {
 // Bounded: it runs for a fixed time at most.
 func (d *discovery) keepAnnouncing(ctx context.Context, h modules.Host) error {
 	others := withoutNames(d.initialMembers(), d.Me.Name)
-	for end := time.Now().Add(lingerFor); time.Now().Before(end); {
+	return poll.Retry(ctx, modules.Pause, pollEvery, lingerFor, func() (bool, error) {
 		evidence := Gather(ctx, h.Get, d.cluster, others)
-		if !slices.ContainsFunc(others, func(m Member) bool { return d.isWaiting(m, evidence[m.Name]) }) {
-			return nil
-		}
-		if err := modules.Pause(ctx, pollEvery); err != nil {
-			return err
-		}
-	}
-	return nil
+		return slices.ContainsFunc(others, func(m Member) bool { return d.isWaiting(m, evidence[m.Name]) }), nil
+	})
 }
 
 // isWaiting reports whether the initial member m has not seen all the others yet.

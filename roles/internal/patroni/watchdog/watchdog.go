@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/poll"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
@@ -212,18 +213,10 @@ func (a Asked) Verify(ctx context.Context, t *runner.Target, timeout time.Durati
 	if a.Mode == Off || a.Identity(ctx, t) == "" {
 		return nil // Ensure has reported this
 	}
-	armed := false
-	for end := time.Now().Add(timeout); ; {
-		var err error
-		if armed, err = a.Armed(ctx, t); err != nil {
-			return err
-		}
-		if armed || time.Now().After(end) {
-			break
-		}
-		if err := modules.Pause(ctx, time.Second); err != nil {
-			return err
-		}
+	err := poll.Until(ctx, modules.Pause, time.Second, timeout, func() (bool, error) { return a.Armed(ctx, t) })
+	armed := err == nil
+	if !armed && !errors.Is(err, poll.ErrTimeout) {
+		return err
 	}
 	if !armed {
 		t.Warn("the leader %s runs without its watchdog. Patroni has not opened %s. Another program may be using it "+

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/poll"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/patroni/health"
 	"github.com/pgrun/pgrun/roles/internal/status/memberlogin"
@@ -24,18 +25,13 @@ func listChecks() []check { return []check{findRejectedCertificates, memberlogin
 //
 // Bounded: by reload.
 func Require(ctx context.Context, o *runner.Observer, servers []runner.Peer, reload time.Duration) error {
-	for end := time.Now().Add(reload); ; {
+	return poll.Retry(ctx, modules.Pause, time.Second, reload, func() (bool, error) {
 		var findings []runner.Finding
 		for _, find := range listChecks() {
 			findings = append(findings, find(ctx, o, servers)...)
 		}
 		mayPass := slices.ContainsFunc(findings, func(f runner.Finding) bool { return f.Settles > 0 })
 		isLasting := slices.ContainsFunc(findings, func(f runner.Finding) bool { return f.Settles == 0 })
-		if !mayPass || isLasting || time.Now().After(end) {
-			return health.RefuseFindings(findings)
-		}
-		if err := modules.Pause(ctx, time.Second); err != nil {
-			return err
-		}
-	}
+		return mayPass && !isLasting, health.RefuseFindings(findings)
+	})
 }
