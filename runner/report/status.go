@@ -343,8 +343,8 @@ func StatusData(hosts []string, clusterOf func(host string) string, use func(Clu
 			Facts:   s.inOrder(slices.DeleteFunc(slices.Clone(s.facts), isOther)), Notes: s.notesOf(cluster),
 		}
 		for i, e := range status.Faults {
-			status.Faults[i].Why = faultText(e)
-			status.Faults[i].Finding.What = advice.Say(splitFault(e).headline)
+			shown, f := splitFault(e), &status.Faults[i]
+			f.Why, f.Finding.What, f.Finding.Why = faultText(e), advice.Say(shown.headline), advice.Say(shown.detail)
 		}
 		if len(status.Faults) > 0 {
 			status.State = s.faultyState(cluster)

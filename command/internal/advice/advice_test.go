@@ -31,16 +31,30 @@ func newFault(f runner.Finding) runner.Event {
 	return runner.Event{Event: runner.EventStatus, State: runner.Failed, Host: "db1", Why: f.String(), Finding: f}
 }
 
-// wantEverywhere checks advice as a value, as the strings of other programs' roles, and in all parts of a failure.
+// readAdvice is advice.Format, but also knows a consent and quoted arguments.
+func readAdvice(format string) (text advice.Text) {
+	if before, cluster, found := strings.Cut(format, "with -e consent="); found {
+		return advice.Say(before).Add(advice.Consent(strings.TrimSuffix(cluster, "."))).Say(".")
+	}
+	for _, p := range advice.Format(format+"%s", "") {
+		if args, isOwn := strings.CutPrefix(p.Shell, "pgrun "); isOwn && strings.Contains(args, "'") {
+			p = advice.Part{Args: strings.Fields(strings.ReplaceAll(args, "'", ""))}
+		}
+		text = append(text, p)
+	}
+	return text
+}
+
 func wantEverywhere(t *testing.T, r Renderer, format, want string) {
 	t.Helper()
-	text := advice.Format(format+"%s", "")
+	text := readAdvice(format)
 	failure := &runner.Failure{Problem: advice.Problem{What: text, Why: text, Steps: []advice.Text{text}}}
 	f := r.render(runner.Event{Host: "db1", Failure: failure}).Failure
-	for i, got := range []string{
-		f.What.String(), f.Why.String(), f.Advice().String(), r.render(runner.Event{Host: "db1"}.Saying(text)).Why,
-		strings.TrimPrefix(r.render(newFault(runner.Finding{}.Cure("x", text))).Why, "x: "),
-	} {
+	all := []string{f.Advice().String(), strings.TrimPrefix(r.render(newFault(runner.Finding{}.Cure("x", text))).Why, "x: ")}
+	if !strings.HasPrefix(want, "this run has failed") { // only a first step is deferred
+		all = append(all, f.What.String(), f.Why.String(), r.render(runner.Event{Host: "db1"}.Saying(text)).Why)
+	}
+	for i, got := range all {
 		if got != want {
 			t.Errorf("form %d: got %q, want %q", i, got, want)
 		}

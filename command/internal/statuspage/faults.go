@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/status/layout"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -45,6 +46,9 @@ type Fault struct {
 
 // Finding returns that of the first report.
 func (f Fault) Finding() runner.Finding { return f.reports[0].Finding }
+
+// ListSteps returns the advice.
+func (f Fault) ListSteps() []layout.Step { return layout.ListSteps(f.Finding().Steps...) }
 
 // FormatHeadline returns the hosts and what is wrong. It names no host twice.
 func (f Fault) FormatHeadline() string {
