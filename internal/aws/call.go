@@ -14,6 +14,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
+
+	"github.com/pgrun/pgrun/internal/base/poll"
 )
 
 const (
@@ -118,10 +120,8 @@ func (s *Session) sendWithRetry(ctx context.Context, r request) ([]byte, error) 
 			renew()
 		}
 		pause, _ := pauses.BackoffDelay(attempt-1, err) // fails only if no random source is available
-		select {
-		case <-ctx.Done():
+		if poll.Sleep(ctx, pause) != nil {
 			return nil, err
-		case <-time.After(pause):
 		}
 	}
 }

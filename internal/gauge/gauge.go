@@ -8,6 +8,8 @@ package gauge
 import (
 	"context"
 	"time"
+
+	"github.com/pgrun/pgrun/internal/base/poll"
 )
 
 const (
@@ -90,7 +92,7 @@ func Watch(ctx context.Context, timeout time.Duration, read Source, work func(ct
 
 // pollGauge reports readings until ctx ends, and returns the error of the last one.
 func pollGauge(ctx context.Context, read Source, timeout time.Duration) (last error) {
-	for pause := min(pollInterval, timeout/4); sleep(ctx, pause) == nil; {
+	for pause := min(pollInterval, timeout/4); poll.Sleep(ctx, pause) == nil; {
 		began := time.Now()
 		reading, err := read(ctx)
 		if ctx.Err() != nil {
@@ -117,20 +119,11 @@ func Sample(ctx context.Context, pause time.Duration, read Source) (Progress, er
 	if reading.What == "" || first.IsMeasured {
 		return first, nil
 	}
-	if err := sleep(ctx, pause); err != nil {
+	if err := poll.Sleep(ctx, pause); err != nil {
 		return first, err
 	}
 	if reading, err = read(ctx); err != nil {
 		return first, err
 	}
 	return meter.Add(reading, time.Now()), nil
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(d):
-		return nil
-	}
 }

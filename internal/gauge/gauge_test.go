@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/pgrun/pgrun/internal/base/poll"
 )
 
 func TestWhatRenewsAWait(t *testing.T) {
@@ -56,7 +58,7 @@ func TestOnlyTheWatchedWorkIsRenewed(t *testing.T) {
 		if err := Watch(step, time.Minute, read, func(ctx context.Context) error {
 			command, cancel := WithTimeout(ctx, 5*time.Second, nil)
 			defer cancel()
-			return sleep(command, time.Hour)
+			return poll.Sleep(command, time.Hour)
 		}); err != nil {
 			t.Fatal(err)
 		}
@@ -87,7 +89,7 @@ func TestTimeoutWithoutAGaugeIsLikeTheStandardOne(t *testing.T) {
 func TestUnreadGaugeIsNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		read := func(context.Context) (Reading, error) { return Reading{}, errors.New("no such file") }
-		err := Watch(t.Context(), time.Minute, read, func(ctx context.Context) error { return sleep(ctx, time.Hour) })
+		err := Watch(t.Context(), time.Minute, read, func(ctx context.Context) error { return poll.Sleep(ctx, time.Hour) })
 		if err == nil {
 			t.Fatal("no error")
 		}

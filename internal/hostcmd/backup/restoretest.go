@@ -16,6 +16,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/atomicfile"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/poll"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/host/diskfree"
@@ -122,19 +123,15 @@ func (t *restoreTest) runLocked(ctx context.Context) error {
 //
 // Bounded: by the other restore, which ends at a standstill.
 func (t *restoreTest) takeLock(ctx context.Context, lock *os.File) error {
-	for {
+	return poll.Retry(ctx, modules.Pause, time.Second, poll.NoTimeout, func() (bool, error) {
 		err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
-		if !errors.Is(err, syscall.EWOULDBLOCK) {
-			return err
-		}
-		if t.isCopy { // an operator should not wait
-			return fmt.Errorf("a restore test is running: wait for it to finish, or run `systemctl stop %s` here",
+		isHeld := errors.Is(err, syscall.EWOULDBLOCK)
+		if isHeld && t.isCopy { // an operator should not wait
+			return false, fmt.Errorf("a restore test is running: wait for it to finish, or run `systemctl stop %s` here",
 				t.Trial.Unit)
 		}
-		if err := modules.Pause(ctx, time.Second); err != nil {
-			return err
-		}
-	}
+		return isHeld, err
+	})
 }
 
 func inOrder(ctx context.Context, steps ...step) error {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/poll"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -54,20 +55,16 @@ func (l *link) unsubscribe(ctx context.Context) error {
 // Bounded: it waits only for a WAL sender to exit.
 func (l *link) dropSlot(ctx context.Context) error {
 	slot := " FROM pg_catalog.pg_replication_slots WHERE slot_name OPERATOR(pg_catalog.=) " + l.slot()
-	for end := time.Now().Add(2 * time.Minute); ; {
+	return poll.Retry(ctx, modules.Pause, 200*time.Millisecond, 2*time.Minute, func() (bool, error) {
 		err := l.from.exec(ctx, unlessGone("SELECT pg_catalog.pg_drop_replication_slot(slot_name)"+slot))
-		if !hasState(err, stateInUse) || time.Now().After(end) {
-			return err
-		}
-		if l.IgnoresSource { // its subscription could not be dropped, and its connection may linger
+		isInUse := hasState(err, stateInUse)
+		if isInUse && l.IgnoresSource { // its subscription could not be dropped, and its connection may linger
 			if err := l.from.exec(ctx, "SELECT pg_catalog.pg_terminate_backend(active_pid)"+slot); err != nil {
-				return err
+				return false, err
 			}
 		}
-		if err := modules.Pause(ctx, 200*time.Millisecond); err != nil {
-			return err
-		}
-	}
+		return isInUse, err
+	})
 }
 
 // dropTableSlots drops the slots of unfinished tables that a subscription has left on an unreachable source.

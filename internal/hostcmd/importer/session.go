@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/poll"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -254,18 +255,13 @@ func (s *session) queryBatches(ctx context.Context, statements []string) (all []
 //
 // Bounded: it gives up on a lock that is never free.
 func (s *session) execYielding(ctx context.Context, statements ...string) error {
-	for end := time.Now().Add(2 * time.Minute); ; {
+	return poll.Retry(ctx, modules.Pause, 5*time.Second, 2*time.Minute, func() (bool, error) {
 		err := s.exec(ctx, append([]string{"SET LOCAL lock_timeout TO 1500"}, statements...)...)
 		if !hasState(err, stateLockTimeout) {
-			return err
+			return false, err
 		}
-		if time.Now().After(end) {
-			return fmt.Errorf("%w: end the long transactions that hold up %.200s", err, statements[0])
-		}
-		if err := modules.Pause(ctx, 5*time.Second); err != nil {
-			return err
-		}
-	}
+		return true, fmt.Errorf("%w: end the long transactions that hold up %.200s", err, statements[0])
+	})
 }
 
 func literal(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }

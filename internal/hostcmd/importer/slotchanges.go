@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/poll"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -33,21 +34,18 @@ WHERE xid OPERATOR(pg_catalog.=) ANY (SELECT xid FROM messages WHERE kind OPERAT
 func (l *link) readSlotChanges(ctx context.Context, after, limit string) (facts, error) {
 	query := strings.NewReplacer("$slot", l.slot(), "$limit", limit, "$publication", literal(l.name),
 		"$after", literal(after), "$markers", literal(l.markers())).Replace(selectSlotChanges)
-	for end := time.Now().Add(20 * time.Second); ; {
+	var byOID facts
+	err := poll.Retry(ctx, modules.Pause, 100*time.Millisecond, 20*time.Second, func() (_ bool, err error) {
 		if err := l.from.exec(ctx, stopConversion); err != nil { // a row of SQL_ASCII may not be UTF-8
-			return nil, err
+			return false, err
 		}
-		byOID, err := l.from.queryFacts(ctx, query)
-		if err == nil {
-			return l.from.nameTables(ctx, byOID)
-		}
-		if !hasState(err, stateInUse) || time.Now().After(end) {
-			return nil, err
-		}
-		if err := modules.Pause(ctx, 100*time.Millisecond); err != nil {
-			return nil, err
-		}
+		byOID, err = l.from.queryFacts(ctx, query)
+		return hasState(err, stateInUse), err
+	})
+	if err != nil {
+		return nil, err
 	}
+	return l.from.nameTables(ctx, byOID)
 }
 
 func (s *session) nameTables(ctx context.Context, byOID facts) (facts, error) {

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pgrun/pgrun/internal/base/poll"
 	"github.com/pgrun/pgrun/internal/host/procfs"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/internal/pg/wal"
@@ -22,6 +23,8 @@ const (
 	lockPath = Dir + "/batch"
 	// exitWait is how long a killed process may take to exit. One that hangs in a network file system never does.
 	exitWait = 200 * time.Millisecond
+	// batchInterval is how often a batch looks at the recovery, and at its segments.
+	batchInterval = 100 * time.Millisecond
 )
 
 // IdentifyRecovery returns a string that only this run of PostgreSQL's startup process has, or "" if it has ended.
@@ -126,9 +129,10 @@ func runBatch(ctx context.Context, args []string, _ helper.Stdio) (int, error) {
 		flushSegments(running, args[0])
 		stop()
 	}()
-	for ctx.Err() == nil && IdentifyRecovery() != "" {
-		pauseBriefly(ctx)
-	}
+	// A signal ends the batch as the end of the recovery does.
+	_ = poll.Until(ctx, poll.Sleep, batchInterval, poll.NoTimeout, func() (bool, error) {
+		return IdentifyRecovery() == "", nil
+	})
 	_ = unix.Kill(-c.Process.Pid, unix.SIGKILL) // a failure may have left workers too
 	select {
 	case <-ended:
@@ -137,20 +141,13 @@ func runBatch(ctx context.Context, args []string, _ helper.Stdio) (int, error) {
 	return 0, nil
 }
 
-func pauseBriefly(ctx context.Context) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(100 * time.Millisecond):
-	}
-}
-
 // flushSegments writes segments to disk as they arrive, and a last time when ctx is done. PostgreSQL syncs each one
 // before it replays it, and need not wait for the disk then.
 //
 // Bounded: it ends with the batch.
 func flushSegments(ctx context.Context, dir string) {
 	isStarted := map[string]bool{}
-	for isLast := false; !isLast; pauseBriefly(ctx) {
+	for isLast := false; !isLast; _ = poll.Sleep(ctx, batchInterval) {
 		isLast = ctx.Err() != nil
 		entries, _ := os.ReadDir(dir)
 		for _, e := range entries {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/base/poll"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -156,20 +157,12 @@ const maxListenWait = 2 * time.Second
 // sendWhenListening retries a refused connection. No part of the request has been sent then.
 //
 // Bounded: by the task's timeout.
-func sendWhenListening(ctx context.Context, h modules.Host, r modules.Request) (*modules.Response, error) {
-	deadline := time.Now().Add(min(maxListenWait, r.Silence))
-	for {
-		response, err := h.Send(ctx, r)
-		if !errors.Is(err, syscall.ECONNREFUSED) {
-			return response, err
-		}
-		if time.Now().After(deadline) {
-			return nil, err
-		}
-		if err := modules.Pause(ctx, 100*time.Millisecond); err != nil {
-			return nil, err
-		}
-	}
+func sendWhenListening(ctx context.Context, h modules.Host, r modules.Request) (response *modules.Response, err error) {
+	err = poll.Retry(ctx, modules.Pause, 100*time.Millisecond, min(maxListenWait, r.Silence), func() (bool, error) {
+		response, err = h.Send(ctx, r)
+		return errors.Is(err, syscall.ECONNREFUSED), err
+	})
+	return response, err
 }
 
 // fileName returns the name for a download into a directory. Any directory part sent by the server is dropped.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/base/poll"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -173,10 +174,8 @@ func (m *aptTask) updateWithRetries(ctx context.Context, c *module.Call) error {
 		if try >= m.Retries || !hasExitCode(err, 100) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if poll.Sleep(ctx, time.Duration(min(1<<min(try-1, 10), m.RetryMaxDelay))*time.Second) != nil {
 			return err
-		case <-time.After(time.Duration(min(1<<min(try-1, 10), m.RetryMaxDelay)) * time.Second):
 		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/poll"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -62,20 +63,18 @@ func Open(ctx context.Context, h modules.Host, sources Sources) (*Workspace, err
 //
 // Bounded: the other run downloads packages, not data.
 func (w *Workspace) awaitLock(ctx context.Context) (err error) {
-	for {
+	return poll.Until(ctx, modules.Pause, time.Second, poll.NoTimeout, func() (bool, error) {
 		for _, dir := range []string{"lists/partial", "packages"} { // the other run removes them at its end
 			if err := os.MkdirAll(w.path(dir), 0o755); err != nil {
-				return err
+				return false, err
 			}
 		}
 		if w.lock, err = bundle.Lock(w.dir); !errors.Is(err, syscall.EWOULDBLOCK) {
-			return err
+			return true, err
 		}
 		modules.Status(ctx, "another run of bundle.yml is using %s; waiting for it", w.dir)
-		if err := modules.Pause(ctx, time.Second); err != nil {
-			return err
-		}
-	}
+		return false, nil
+	})
 }
 
 // Close lets other runs use the workspace.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/poll"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/pki"
 )
@@ -84,16 +85,11 @@ func newRefusal(what string, response *modules.Response) *Refusal {
 //
 // Bounded: it only repeats a rejected request. The caller watches the restart itself.
 func (a API) Restart(ctx context.Context, h modules.Host) error {
-	for end := time.Now().Add(busyTimeout); ; {
+	return poll.Retry(ctx, modules.Pause, busyPause, busyTimeout, func() (bool, error) {
 		err := a.postCommand(ctx, h, "restarting PostgreSQL", "/restart", map[string]any{})
-		var refused *Refusal
-		if !errors.As(err, &refused) || !refused.isBusy() || time.Now().After(end) {
-			return err
-		}
-		if err := modules.Pause(ctx, busyPause); err != nil {
-			return err
-		}
-	}
+		refused, isRefused := errors.AsType[*Refusal](err)
+		return isRefused && refused.isBusy(), err
+	})
 }
 
 // Reinitialize replaces the member's data with a copy of the leader's. It does not wait for the copy.
@@ -161,16 +157,14 @@ func (a API) Switchover(ctx context.Context, h modules.Host, leader string, cand
 //
 // Bounded: it gives up, and the caller goes on waiting while the shutdown or the promotion moves.
 func (a API) awaitSwitchover(ctx context.Context, r modules.Reader, candidates []string, last *Refusal) error {
-	for end := time.Now().Add(switchoverDeadline); !a.hasLeaderAmong(ctx, r, candidates); {
-		if time.Now().After(end) {
-			return modules.Hint(fmt.Errorf("%w; it had accepted the switchover, and may still complete it", last),
-				"before you try again, see `pgrun status`")
-		}
-		if err := modules.Pause(ctx, switchoverPause); err != nil {
-			return err
-		}
+	err := poll.Until(ctx, modules.Pause, switchoverPause, switchoverDeadline, func() (bool, error) {
+		return a.hasLeaderAmong(ctx, r, candidates), nil
+	})
+	if errors.Is(err, poll.ErrTimeout) {
+		return modules.Hint(fmt.Errorf("%w; it had accepted the switchover, and may still complete it", last),
+			"before you try again, see `pgrun status`")
 	}
-	return nil
+	return err
 }
 
 func (a API) hasLeaderAmong(ctx context.Context, r modules.Reader, candidates []string) bool {
@@ -198,21 +192,17 @@ func (a API) sendRequest(ctx context.Context, h modules.Host, method, path strin
 		Header: map[string]string{"Content-Type": "application/json"},
 		User:   User, Password: a.Password.Reveal(), Deadline: deadline, TLS: pki.TLS(a.Address),
 	}
-	for end := time.Now().Add(passwordTimeout); ; {
-		response, err := h.Send(ctx, request)
-		if err != nil {
-			return nil, fmt.Errorf("%s %s of %s: %w", method, path, a.Member, err)
+	var response *modules.Response
+	err = poll.Until(ctx, modules.Pause, passwordPause, passwordTimeout, func() (_ bool, err error) {
+		if response, err = h.Send(ctx, request); err != nil {
+			return false, fmt.Errorf("%s %s of %s: %w", method, path, a.Member, err)
 		}
-		if response.Status != statusUnauthorized {
-			return response, nil
-		}
-		if time.Now().After(end) {
-			return nil, modules.Hint(fmt.Errorf("%s %s of %s: the password was refused", method, path, a.Member),
-				"patroni.restapi_password differs from the password that Patroni uses on that host; run site.yml on all hosts of "+
-					"the group postgres")
-		}
-		if err := modules.Pause(ctx, passwordPause); err != nil {
-			return nil, err
-		}
+		return response.Status != statusUnauthorized, nil
+	})
+	if errors.Is(err, poll.ErrTimeout) {
+		return nil, modules.Hint(fmt.Errorf("%s %s of %s: the password was refused", method, path, a.Member),
+			"patroni.restapi_password differs from the password that Patroni uses on that host; run site.yml on all hosts of "+
+				"the group postgres")
 	}
+	return response, err
 }
