@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/pg/pgclient"
 	"github.com/pgrun/pgrun/internal/pg/pguri"
@@ -66,7 +67,7 @@ func Parse(uri string) (Address, error) {
 // findSystemCA returns the controller's file of public CAs.
 func findSystemCA() string {
 	for _, path := range []string{"/etc/ssl/cert.pem", "/etc/pki/tls/certs/ca-bundle.crt"} {
-		if _, err := os.Stat(path); err == nil {
+		if osfile.Exists(path) {
 			return path
 		}
 	}

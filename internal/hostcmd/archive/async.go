@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/pgrun/pgrun/internal/base/osfile"
 )
 
 // maxIdleSeconds is how long archive-push may wait while its background process does not run.
@@ -37,7 +39,7 @@ func (s sender) push(file string) int {
 
 // hasErrorStatus reports whether the background process has left an error, which the waiting command will report.
 func (s sender) hasErrorStatus(file string) bool {
-	return fileExists(s.statusDir()+"global.error") || fileExists(s.statusDir()+filepath.Base(file)+".error")
+	return osfile.Exists(s.statusDir()+"global.error") || osfile.Exists(s.statusDir()+filepath.Base(file)+".error")
 }
 
 // isArchiveLocked reports whether a process has pgBackRest's archive lock. Newer versions have one for each repository.

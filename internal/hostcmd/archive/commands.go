@@ -11,12 +11,12 @@ package archive
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
@@ -123,15 +123,11 @@ func withSettings(name string, do func(*archiver, []string) error) helper.Comman
 }
 
 func loadArchiver(path string) (*archiver, error) {
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
 	a := &archiver{
 		Locks: Locks, Spool: "/var/spool/pgbackrest", Logs: "/var/log/pgbackrest",
 		Longest: 15, Overdue: 600, Retry: 2 * time.Second,
 	}
-	if err := json.Unmarshal(text, &a.Settings); err != nil {
+	if err := osfile.ReadJSON(path, &a.Settings); err != nil {
 		return nil, err
 	}
 	if a.Stanza == "" || a.QueueMB <= 0 || len(a.Repositories) == 0 { // with such settings, WAL would be dropped

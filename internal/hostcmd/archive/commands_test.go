@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"net"
 	"os"
 	"os/exec"
@@ -14,6 +13,9 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/pgrun/pgrun/internal/base/osfile"
+	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
 // TestMain also stands in for pgrun: exit codes, signals and exec can only be tested in a separate process.
@@ -180,7 +182,7 @@ func TestSignalsKill(t *testing.T) {
 			if err := c.Start(); err != nil {
 				t.Fatal(err)
 			}
-			for end := time.Now().Add(time.Minute); !fileExists(s.dir+"/begun") && time.Now().Before(end); {
+			for end := time.Now().Add(time.Minute); !osfile.Exists(s.dir+"/begun") && time.Now().Before(end); {
 				time.Sleep(5 * time.Millisecond)
 			}
 			_ = syscall.Kill(-c.Process.Pid, signal)

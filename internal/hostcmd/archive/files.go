@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/host/diskfree"
 	"github.com/pgrun/pgrun/internal/host/postmaster"
 	"github.com/pgrun/pgrun/internal/pg/wal"
@@ -23,11 +24,6 @@ func statFile(path string) (s unix.Stat_t, found bool) {
 		return unix.Stat_t{}, false
 	}
 	return s, true
-}
-
-func fileExists(path string) bool {
-	_, found := statFile(path)
-	return found
 }
 
 func fileSize(path string) int64 {
@@ -86,8 +82,7 @@ func findNewestSegment(dir string) (newest string) {
 
 // readHistory reads a timeline's history file. The first timeline has none. What cannot be read is left out.
 func readHistory(file string, timeline int) wal.History {
-	text, _ := os.ReadFile(file)
-	history, _ := wal.ParseHistory(timeline, string(text))
+	history, _ := wal.ParseHistory(timeline, osfile.Text(file))
 	return history
 }
 

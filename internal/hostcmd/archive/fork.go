@@ -5,6 +5,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/hostcmd/prefetch"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 )
@@ -26,8 +27,7 @@ func fetchUpToFork(fetch fetchFunc, name, to string) (int, error) {
 		return fetch(name, to), nil
 	}
 	recovery := prefetch.IdentifyRecovery() + "\n"
-	text, _ := os.ReadFile(missedPath) // it rarely exists
-	missed, _ := strings.CutPrefix(string(text), recovery)
+	missed, _ := strings.CutPrefix(osfile.Text(missedPath), recovery) // it rarely exists
 	_ = os.Remove(missedPath)
 	code := fetch(name, to)
 	switch {
@@ -55,7 +55,7 @@ func isFallback(name, missed string) bool {
 func fetchAncestors(fetch fetchFunc, timeline int) (wal.History, error) {
 	name := wal.HistoryName(timeline)
 	file := "pg_wal/" + name
-	if !fileExists(file) {
+	if !osfile.Exists(file) {
 		file = "pg_wal/pgrun.ancestors"
 		defer os.Remove(file)
 		if fetch(name, file) != 0 {

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/hostcmd/prefetch"
 	"github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/internal/pg/wal"
@@ -116,7 +117,7 @@ func (a *archiver) givenUpMarker(r Repository) string { return fmt.Sprint(a.Lock
 // archive has it. The transfer then goes on while it moves, unless a promotion may be waiting for it.
 func (a *archiver) watchReplay(r Repository, name string, countBytes func() int64) (isOverdue func() bool) {
 	isStill, isSlow := watchPace(countBytes, movingPace, a.Longest), watchPace(countBytes, replayPace, a.Longest)
-	if givenUp, _ := os.ReadFile(a.givenUpMarker(r)); string(givenUp) == name {
+	if osfile.Text(a.givenUpMarker(r)) == name {
 		return func() bool { return isStill() || isSlow() && a.mayBePromoted() }
 	}
 	return func() bool {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 )
 
@@ -41,7 +42,7 @@ func (a *archiver) archiveInherited([]string) error {
 	begun := lists.Map(segments, func(name string) string { return wal.HistoryName(wal.TimelineOf(name)) })
 	for _, name := range append(slices.Compact(begun), inherited...) {
 		state := "archive_status/" + name
-		if os.Rename(state+".done", state+".ready") == nil || !fileExists(name) { // it may have been removed meanwhile
+		if os.Rename(state+".done", state+".ready") == nil || !osfile.Exists(name) { // it may have been removed meanwhile
 			continue
 		}
 		if err := appendTo(state+".ready", ""); err != nil { // Patroni removes the status files of a server that crashed
@@ -54,6 +55,6 @@ func (a *archiver) archiveInherited([]string) error {
 // inheritedSegments returns the complete segments of earlier timelines that are not yet queued for archiving.
 func inheritedSegments(history wal.History, segments []string, bytes int64) []string {
 	return lists.Filter(segments, func(name string) bool {
-		return history.IsInherited(wal.SegmentOf(name), bytes) && !fileExists("archive_status/"+name+".ready")
+		return history.IsInherited(wal.SegmentOf(name), bytes) && !osfile.Exists("archive_status/"+name+".ready")
 	})
 }

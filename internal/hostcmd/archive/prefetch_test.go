@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/internal/hostcmd/prefetch"
 )
@@ -114,7 +115,7 @@ func (r *recovery) wantSegments(content string, first, last int) {
 func (r *recovery) wantNoSegment(number, code int) {
 	r.Helper()
 	r.wantExit(segmentName(1, 0, number), "pg_wal/RECOVERYXLOG", code)
-	if fileExists(r.dir+"/pg_wal/RECOVERYXLOG") || fileExists(r.dir+"/"+prefetch.Dir) {
+	if osfile.Exists(r.dir+"/pg_wal/RECOVERYXLOG") || osfile.Exists(r.dir+"/"+prefetch.Dir) {
 		r.Fatal("the segment was delivered, or the spool is left")
 	}
 }
@@ -304,7 +305,7 @@ func TestBatchEndsWithTheRecovery(t *testing.T) {
 		"crash":     func(r *recovery) { _ = syscall.Kill(r.pid, syscall.SIGKILL) },
 		"promotion": func(r *recovery) {
 			r.wantExit("00000002.history", "pg_wal/RECOVERYHISTORY", exitMissing)
-			if fileExists(r.dir+"/"+prefetch.Dir) || !fileExists(r.dir+"/pg_wal/archive_status/x.done") {
+			if osfile.Exists(r.dir+"/"+prefetch.Dir) || !osfile.Exists(r.dir+"/pg_wal/archive_status/x.done") {
 				r.Error("not just the spool was deleted")
 			}
 		},

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 )
 
@@ -63,7 +64,7 @@ func (a *archiver) pushAll(file string, diskFull bool) error {
 func (a *archiver) newFanOut(file string) (*fanOut, error) {
 	data, former := dataOf(file)
 	f := &fanOut{archiver: a, now: time.Now().Unix(), former: former && os.Chdir(data) == nil}
-	if fileExists(a.Locks+"/"+a.Stanza+".stop") || fileExists(a.Locks+"/all.stop") {
+	if osfile.Exists(a.Locks+"/"+a.Stanza+".stop") || osfile.Exists(a.Locks+"/all.stop") {
 		return nil, errors.New("`pgbackrest stop` was run here: run `pgbackrest start` as postgres to resume archiving")
 	}
 	var err error

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pgrun/pgrun/internal/base/osfile"
 )
 
 // sender archives files to one repository, through pgBackRest's asynchronous process. That process takes the queue in
@@ -77,5 +79,5 @@ func (s sender) statusDir() string { return s.spool + "/archive/" + s.Stanza + "
 
 // lacksFile reports whether a queued file has yet to be sent. History files are left to sendFile, after refuseStray.
 func (s sender) lacksFile(name string) bool {
-	return !isHistory(name) && !fileExists(s.sentMarker(name)) && fileExists("pg_wal/"+name)
+	return !isHistory(name) && !osfile.Exists(s.sentMarker(name)) && osfile.Exists("pg_wal/"+name)
 }

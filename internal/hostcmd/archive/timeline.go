@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 )
 
@@ -65,7 +66,7 @@ func (a *archiver) refuseStray(history string) error {
 		_ = os.Remove(refused)
 	// Patroni did not respond, so repeat the earlier refusal. PostgreSQL retries many times, and a single timeout on a
 	// busy host must not let the file through.
-	case fileExists(refused):
+	case osfile.Exists(refused):
 		return errStray
 	}
 	return nil
@@ -107,8 +108,7 @@ func readLineage(history string, own int) string {
 func (a *archiver) leadersLineage() (string, error) {
 	known := a.Locks + "-leads"
 	if fileAge(known) <= 60 {
-		text, _ := os.ReadFile(known)
-		return string(text), nil
+		return osfile.Text(known), nil
 	}
 	history := known + ".history"
 	_ = os.Remove(history)

@@ -3,13 +3,13 @@ package backup
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
@@ -68,7 +68,7 @@ func withSettings(name string, run func(host, context.Context, []string) (int, e
 		}
 		h := host{Stdio: std}
 		h.Trial.Processes = 1 // for the settings of earlier releases
-		if err := loadJSON(args[0], &h.Settings); err != nil {
+		if err := osfile.ReadJSON(args[0], &h.Settings); err != nil {
 			return exitBroken, fmt.Errorf("cannot load the settings in %s: %w: run site.yml", args[0], err)
 		}
 		defer os.Remove(progressPath()) // the unit of a copy stays active
@@ -120,17 +120,4 @@ func (h host) readInfo(ctx context.Context, argv []string) (repo.Stanza, error) 
 		return repo.Stanza{}, err
 	}
 	return repo.Parse([]byte(text))
-}
-
-func loadJSON[T any](path string, into *T) error {
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	return json.Unmarshal(text, into)
-}
-
-func fileExists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
 }

@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"os"
 	"slices"
@@ -15,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/atomicfile"
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
@@ -33,23 +32,14 @@ func (g *gauges) add(name, help string, values samples) {
 
 // readSamples returns the samples in a file, if it can be read.
 func readSamples(file string) samples {
-	text, _ := os.ReadFile(file)
 	all := samples{}
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(osfile.Text(file)) {
 		series, value, _ := strings.Cut(strings.TrimSpace(line), " ")
 		if number, err := strconv.ParseInt(value, 10, 64); err == nil {
 			all[series] = number
 		}
 	}
 	return all
-}
-
-// removeMetrics removes the metrics of a former leader: another host takes the backups now.
-func removeMetrics(file string) error {
-	if err := os.Remove(file); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
 }
 
 func (h host) formatLabels(more ...string) string {
@@ -63,7 +53,7 @@ func (h host) newSample(value int64) samples { return samples{h.formatLabels(): 
 func Metrics() helper.Command { return withSettings("tell-metrics", host.writeMetrics) }
 
 func (h host) writeMetrics(ctx context.Context, args []string) (int, error) {
-	if !fileExists(h.Metrics) {
+	if !osfile.Exists(h.Metrics) {
 		return 0, nil // the host is not monitored
 	}
 	file, collect := h.Metrics+"/pgrun_backup.prom", h.backupMetrics
@@ -73,7 +63,7 @@ func (h host) writeMetrics(ctx context.Context, args []string) (int, error) {
 	failed := int64(1)
 	switch os.Getenv("SERVICE_RESULT") {
 	case "exec-condition":
-		return 0, removeMetrics(file)
+		return 0, osfile.Remove(file)
 	case "success", "":
 		failed = 0
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/atomicfile"
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/internal/pg/walindex"
@@ -36,7 +37,7 @@ func (h host) reportMissing(ctx context.Context, _ []string) (int, error) {
 	defer cancel()
 	if h.Socket != "" && !h.isLeader(asking, h.asUser()...) {
 		defer h.refreshIndexes(ctx)
-		return 0, removeMetrics(file)
+		return 0, osfile.Remove(file)
 	}
 	labels := func(number int) string { return h.formatLabels(`repository="` + h.Repositories[number] + `"`) }
 	all, since, checked, before := samples{}, samples{}, samples{}, readSamples(file)
@@ -50,7 +51,7 @@ func (h host) reportMissing(ctx context.Context, _ []string) (int, error) {
 		g.add(name+"looked_timestamp_seconds", "When a look for missing segments last succeeded.", checked)
 		return atomicfile.Publish(file, g.String())
 	}
-	if !fileExists(file) { // this check may be killed before it finishes
+	if !osfile.Exists(file) { // this check may be killed before it finishes
 		if err := publish(); err != nil {
 			return 1, err
 		}
@@ -134,12 +135,11 @@ func (h host) newScan(ctx context.Context, number int, has repo.Stanza) walindex
 // resumeScan returns a scan with the last one's index. If that cannot be read or saved, scans only take longer.
 func (h host) resumeScan(number int, archive, system string) walindex.Scan {
 	configDir := filepath.Dir(h.Trial.Config) // the settings of every release have it
-	config, _ := os.ReadFile(configDir + "/pgbackrest.conf")
-	store := walindex.NewStore(configDir, string(config), number, archive, system)
+	store := walindex.NewStore(configDir, osfile.Text(configDir+"/pgbackrest.conf"), number, archive, system)
 	content, _ := os.ReadFile(store.File)
 	scan := walindex.Scan{Began: time.Now(), Index: store.Decode(content), Save: func(x *walindex.Index) {
 		encoded := store.Encode(x)
-		if len(encoded) == 0 && !fileExists(store.File) {
+		if len(encoded) == 0 && !osfile.Exists(store.File) {
 			return
 		}
 		if err := atomicfile.Publish(store.File, string(encoded)); err != nil {

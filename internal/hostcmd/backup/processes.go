@@ -19,9 +19,9 @@ type process struct {
 // listTrees returns processes with their descendants. It omits what cannot be read, since a process may end any time.
 func listTrees(roots ...int) (trees []process) {
 	children := map[int][]process{}
-	entries, _ := os.ReadDir("/proc")
-	for _, entry := range entries {
-		switch p, isRunning := readProcess(int(parseNumber(entry.Name()))); {
+	for _, pid := range procfs.Local.ListPIDs() {
+		stat, isRunning := procfs.Local.ReadStat(pid)
+		switch p := (process{stat, pid}); {
 		case !isRunning:
 		case slices.Contains(roots, p.pid):
 			trees = append(trees, p)
@@ -35,16 +35,7 @@ func listTrees(roots ...int) (trees []process) {
 	return trees
 }
 
-func readProcess(pid int) (p process, isRunning bool) {
-	p.pid = pid
-	p.Stat, isRunning = procfs.ParseStat(p.readFile("stat"))
-	return p, isRunning
-}
-
-func (p process) readFile(name string) string {
-	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/%s", p.pid, name))
-	return string(text)
-}
+func (p process) readFile(name string) string { return procfs.Local.ReadFile(p.pid, name) }
 
 // parseCounter returns the number in a line "name: 12".
 func parseCounter(text, name string) int64 {

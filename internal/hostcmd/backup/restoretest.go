@@ -16,6 +16,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/atomicfile"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/base/poll"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/gauge"
@@ -367,10 +368,10 @@ func (t *restoreTest) awaitPromotion(ctx context.Context) error {
 // cleanUp stops the server and removes its data. It prints the server's log if that may explain a failure.
 func (t *restoreTest) cleanUp(ctx context.Context, failure error) {
 	log := t.dir + "/log"
-	if failure != nil && serverError.MatchString(failure.Error()) && fileExists(log) {
+	if failure != nil && serverError.MatchString(failure.Error()) && osfile.Exists(log) {
 		_ = t.newCommand(ctx, "tail", "-n", "20", log).Run()
 	}
-	if fileExists(t.dataDir() + "/postmaster.pid") {
+	if osfile.Exists(t.dataDir() + "/postmaster.pid") {
 		_ = t.newCommand(ctx, t.pgCtl("stop", "--silent", "--mode=immediate")...).Run() // it may already have exited
 		if _, err := t.captureOutput(ctx, t.pgCtl("status")...); err == nil {
 			fmt.Fprintf(t.Err, "PostgreSQL did not stop, so the directory %s was not deleted.\n", t.dir)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/atomicfile"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/reindex"
@@ -226,7 +227,7 @@ func (t *restoreTest) countDatabase(ctx context.Context, database string, into r
 func (t *restoreTest) compareRows(now rowCounts) {
 	const named = 5
 	var before rowCounts
-	if loadJSON(t.Trial.Report+".rows", &before) != nil {
+	if osfile.ReadJSON(t.Trial.Report+".rows", &before) != nil {
 		return
 	}
 	shrunk := []string{}

@@ -5,11 +5,11 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
@@ -51,11 +51,9 @@ func (a agent) runAction(action string, std helper.Stdio) (int, error) {
 		}
 		return 0, os.WriteFile(a.started, nil, 0o666)
 	case "stop":
-		if err := os.Remove(a.started); !errors.Is(err, fs.ErrNotExist) {
-			return 0, err
-		}
+		return 0, osfile.Remove(a.started)
 	case "monitor":
-		if _, err := os.Stat(a.started); err != nil {
+		if !osfile.Exists(a.started) {
 			return notRunning, nil
 		}
 		if err := a.runMonitor(); err != nil {

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/atomicfile"
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
@@ -74,7 +75,7 @@ func (p *proxy) serveLoopback(ctx context.Context, std helper.Stdio) error {
 		return err
 	}
 	defer func() {
-		if now, _ := os.ReadFile(p.configFile); string(now) == config { // otherwise it belongs to a later run
+		if osfile.Text(p.configFile) == config { // otherwise it belongs to a later run
 			_ = os.Remove(p.configFile)
 		}
 	}()

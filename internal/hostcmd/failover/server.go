@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/host/controldata"
 	"github.com/pgrun/pgrun/internal/host/postmaster"
 	"github.com/pgrun/pgrun/internal/host/procfs"
@@ -21,23 +22,16 @@ import (
 // findPostmaster returns 0 if no server runs on this member's data directory.
 func (m *member) findPostmaster() int {
 	file, _ := postmaster.ReadLocal(m.PostgreSQL.DataDir)
-	if stat, isRunning := readProcess(file.PID); !isRunning || file.IsSingleUser || !postmaster.IsProgram(stat.Name) {
+	stat, isRunning := procfs.Local.ReadStat(file.PID)
+	if !isRunning || file.IsSingleUser || !postmaster.IsProgram(stat.Name) {
 		return 0
 	}
 	return file.PID
 }
 
-func readProcess(pid int) (procfs.Stat, bool) {
-	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)) // it may have exited
-	return procfs.ParseStat(string(text))
-}
-
 func (m *member) standbySignal() string { return m.PostgreSQL.DataDir + "/standby.signal" }
 
-func (m *member) hasStandbySignal() bool {
-	_, err := os.Stat(m.standbySignal())
-	return err == nil
-}
+func (m *member) hasStandbySignal() bool { return osfile.Exists(m.standbySignal()) }
 
 // readPrimaryTimeline returns 0 unless the data directory is that of a primary that runs or has crashed.
 func (m *member) readPrimaryTimeline(ctx context.Context) (int, error) {
@@ -67,13 +61,12 @@ func (m *member) command(ctx context.Context, program string, args ...string) *e
 
 // isReplayStopped reports whether a signal or a debugger has stopped the startup process.
 func (m *member) isReplayStopped() bool {
-	children, _ := os.ReadFile(fmt.Sprintf("/proc/%[1]d/task/%[1]d/children", m.findPostmaster()))
-	for child := range strings.FieldsSeq(string(children)) {
+	parent := m.findPostmaster()
+	for child := range strings.FieldsSeq(procfs.Local.ReadFile(parent, fmt.Sprintf("task/%d/children", parent))) {
 		pid, _ := strconv.Atoi(child)
-		if stat, _ := readProcess(pid); strings.EqualFold(stat.State, "T") {
-			if title, _ := os.ReadFile("/proc/" + child + "/cmdline"); strings.Contains(string(title), ": startup") {
-				return true
-			}
+		stat, _ := procfs.Local.ReadStat(pid)
+		if strings.EqualFold(stat.State, "T") && strings.Contains(procfs.Local.ReadFile(pid, "cmdline"), ": startup") {
+			return true
 		}
 	}
 	return false

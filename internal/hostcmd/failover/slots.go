@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/pg/dcsvalue"
 )
 
@@ -138,10 +139,7 @@ const (
 	markPrimary   = "/pgrun_primary"
 )
 
-func (m *member) hasFile(slot, mark string) bool {
-	_, err := os.Stat(m.slotPath(slot) + mark)
-	return err == nil
-}
+func (m *member) hasFile(slot, mark string) bool { return osfile.Exists(m.slotPath(slot) + mark) }
 
 // judgeSlot marks a slot with its origin, and returns why it must be dropped, or "".
 func (m *member) judgeSlot(c *cluster, name string, isPrimary bool) (reason string, _ error) {

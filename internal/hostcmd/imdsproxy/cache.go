@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/aws"
+	"github.com/pgrun/pgrun/internal/base/osfile"
 )
 
 const (
@@ -53,8 +54,7 @@ func (p *Proxy) getCredentials() (aws.Temporary, error) {
 // readCache returns the cached credentials, or the zero value if they are missing, truncated or for another IAM role.
 func (p *Proxy) readCache() aws.Temporary {
 	var known cacheFile
-	text, _ := os.ReadFile(p.Cache)
-	if json.Unmarshal(text, &known) != nil || known.Role != p.Role {
+	if osfile.ReadJSON(p.Cache, &known) != nil || known.Role != p.Role {
 		return aws.Temporary{}
 	}
 	return known.Temporary

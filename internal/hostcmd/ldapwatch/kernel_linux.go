@@ -1,7 +1,6 @@
 package ldapwatch
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -11,12 +10,13 @@ import (
 	"os"
 	"os/exec"
 	"slices"
-	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pgrun/pgrun/internal/host/procfs"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -160,17 +160,14 @@ func readSockets(netlink *os.File) ([]diagSocket, error) {
 }
 
 func (k kernel) isAsleep() bool {
-	entries, _ := os.ReadDir("/proc") // processes come and go, and what cannot be read does not sleep
-	return slices.ContainsFunc(entries, func(entry os.DirEntry) bool {
-		pid, err := strconv.Atoi(entry.Name())
+	return slices.ContainsFunc(procfs.Local.ListPIDs(), func(pid int) bool {
 		var stat unix.Stat_t
-		return err == nil && unix.Stat("/proc/"+entry.Name(), &stat) == nil && stat.Uid == k.uid && isSleeping(pid)
+		return unix.Stat(procfs.Local.Path(pid, ""), &stat) == nil && stat.Uid == k.uid && isSleeping(pid)
 	})
 }
 
 func isSleeping(pid int) bool {
-	function, err := os.ReadFile(fmt.Sprintf("/proc/%d/wchan", pid))
-	return err == nil && bytes.Contains(function, []byte("nanosleep"))
+	return strings.Contains(procfs.Local.ReadFile(pid, "wchan"), "nanosleep")
 }
 
 // probeKernel does what a watch does, to a connection and a process of its own.

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/base/poll"
 	"github.com/pgrun/pgrun/internal/host/procfs"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
@@ -31,10 +32,9 @@ const (
 // That process leads the session in which restore_command runs.
 func IdentifyRecovery() string {
 	session, _ := unix.Getsid(0)
-	stat, _ := os.ReadFile(fmt.Sprint("/proc/", session, "/stat"))
-	boot, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	process, isRunning := procfs.ParseStat(string(stat))
-	if len(boot) == 0 || !isRunning {
+	boot := osfile.Text("/proc/sys/kernel/random/boot_id")
+	process, isRunning := procfs.Local.ReadStat(session)
+	if boot == "" || !isRunning {
 		return ""
 	}
 	return fmt.Sprintf("%s %d %d", boot, session, process.Started)

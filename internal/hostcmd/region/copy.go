@@ -2,10 +2,9 @@ package region
 
 import (
 	"context"
-	"errors"
-	"io/fs"
 	"os"
 
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/internal/hostcmd/replica"
 )
@@ -35,7 +34,7 @@ default_text_search_config = 'pg_catalog.english'
 
 func resetConfiguration(data string) error {
 	for _, name := range []string{"postgresql.conf", "postgresql.base.conf", "postgresql.auto.conf", "recovery.signal"} {
-		if err := os.Remove(data + "/" + name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := osfile.Remove(data + "/" + name); err != nil {
 			return err
 		}
 	}

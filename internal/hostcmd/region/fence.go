@@ -2,14 +2,13 @@ package region
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/atomicfile"
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/guard/partner"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
@@ -60,21 +59,14 @@ func withFencing(name string, do func(context.Context, Fencing, []string) (int, 
 	return helper.Command{Name: name, Needs: 1, Run: func(ctx context.Context, args []string, _ helper.Stdio) (int,
 		error) {
 		var f Fencing
-		text, err := os.ReadFile(args[0])
-		if err == nil {
-			err = json.Unmarshal(text, &f)
-		}
-		if err != nil {
+		if err := osfile.ReadJSON(args[0], &f); err != nil {
 			return 1, fmt.Errorf("%s: %w: run site.yml to rewrite the file", args[0], err)
 		}
 		return do(ctx, f, args[1:])
 	}}
 }
 
-func (f Fencing) isMarked() bool {
-	_, err := os.Stat(f.Mark)
-	return err == nil
-}
+func (f Fencing) isMarked() bool { return osfile.Exists(f.Mark) }
 
 // isSuperseded reports whether the cluster in the other region has taken over: both clusters are primaries, but the
 // other one was promoted more recently.

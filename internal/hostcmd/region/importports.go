@@ -7,12 +7,12 @@ import (
 	"hash/crc32"
 	"net"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/atomicfile"
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
@@ -55,10 +55,7 @@ func UpdateImportPorts() helper.Command {
 		if err := lockSettings(file); err != nil {
 			return 1, err
 		}
-		if err := p.followFlag(ctx, reported); err != nil {
-			return 1, err
-		}
-		return 0, nil
+		return 0, p.followFlag(ctx, reported)
 	}
 	return helper.Command{Name: "update-import-ports", Needs: 1, Run: run}
 }
@@ -82,8 +79,7 @@ func (p ImportPorts) fetchFlag(ctx context.Context) (newest *ImportFlag) {
 
 func (p ImportPorts) followFlag(ctx context.Context, reported *ImportFlag) error {
 	saved := ImportFlag{IsClosed: true}
-	text, _ := os.ReadFile(p.Saved) // a host that has never heard of a member stays closed
-	_ = json.Unmarshal(text, &saved)
+	_ = osfile.ReadJSON(p.Saved, &saved) // a host that has never heard of a member stays closed
 	// Without a serial, the import has ended.
 	if reported == nil || *reported == saved || reported.Serial != 0 && reported.Serial < saved.Serial {
 		return p.setPorts(ctx, saved.IsClosed)
@@ -91,7 +87,7 @@ func (p ImportPorts) followFlag(ctx context.Context, reported *ImportFlag) error
 	if err := p.setPorts(ctx, reported.IsClosed); err != nil { // first, since the disk may be full
 		return err
 	}
-	text, _ = json.Marshal(reported) // it has only a bool and a number
+	text, _ := json.Marshal(reported) // it has only a bool and a number
 	return atomicfile.Write(p.Saved, text, nil)
 }
 

@@ -3,14 +3,13 @@ package region
 import (
 	"context"
 	"encoding/csv"
-	"encoding/json"
 	"maps"
-	"os"
 	"os/exec"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
@@ -23,8 +22,7 @@ type Pooler struct {
 }
 
 func readPooler(path string) (p Pooler) {
-	text, _ := os.ReadFile(path) // the host may have none
-	_ = json.Unmarshal(text, &p)
+	_ = osfile.ReadJSON(path, &p) // the host may have none
 	return p
 }
 

@@ -7,11 +7,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"os"
 	"path"
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/guard/partner"
 	"github.com/pgrun/pgrun/internal/guard/plaintext"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
@@ -45,13 +45,9 @@ func (s side) describe(name string) partner.Side {
 
 // readSide reads Patroni's copy of the dynamic configuration in the data directory, so it works even if Patroni and
 // etcd are down.
-func readSide(data string) (side, error) {
-	var s side
-	text, err := os.ReadFile(data + "/patroni.dynamic.json")
-	if err != nil {
-		return s, err
-	}
-	return s, json.Unmarshal(text, &s)
+func readSide(data string) (s side, err error) {
+	err = osfile.ReadJSON(data+"/patroni.dynamic.json", &s)
+	return s, err
 }
 
 // IsStandby reports whether a data directory belongs to a member of a standby cluster.

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/gauge"
 )
 
@@ -129,9 +130,8 @@ func (c *Copy) runBaseBackup(ctx context.Context, bin string, s survey, how stri
 	if c.maxRate != "" {
 		argv, how = append(argv, "--max-rate="+c.maxRate), how+", within patroni.copy_max_rate_mb"
 	}
-	noted, _ := os.ReadFile(c.notes + reasonNote)
 	c.announce(fmt.Sprintf("from the leader (%s), because %s", how,
-		cmp.Or(c.reason, string(noted), "no backup could be used")))
+		cmp.Or(c.reason, osfile.Text(c.notes+reasonNote), "no backup could be used")))
 	before, lacksZstd, isTruncated := c.listTablespaces(s), false, false
 	err := runByLine(ctx, argv, func(line string) {
 		lacksZstd = lacksZstd || strings.Contains(line, "ZSTD")

@@ -5,9 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -19,11 +17,10 @@ import (
 
 // server is the PostgreSQL that may run on a data directory.
 type server struct {
-	proc, data string
-	signal     func(pid int, signal syscall.Signal) error
+	proc   procfs.Dir
+	data   string
+	signal func(pid int, signal syscall.Signal) error
 }
-
-func sendSignal(pid int, signal syscall.Signal) error { return syscall.Kill(pid, signal) }
 
 // process is a child of the postmaster.
 type process struct {
@@ -40,7 +37,7 @@ func (s server) findPostmaster() (pid int, isStopping bool) {
 		return 0, false
 	}
 	data, _ := os.Stat(s.data)
-	directory, _ := os.Stat(path.Join(s.proc, strconv.Itoa(file.PID), "cwd"))
+	directory, _ := os.Stat(s.proc.Path(file.PID, "cwd"))
 	if !os.SameFile(data, directory) { // the file is stale, and the PID may be another server's
 		return 0, false
 	}
@@ -48,18 +45,10 @@ func (s server) findPostmaster() (pid int, isStopping bool) {
 }
 
 func (s server) listChildren(parent int) (children []process) {
-	entries, _ := os.ReadDir(s.proc)
-	for _, entry := range entries {
-		pid, err := strconv.Atoi(entry.Name())
-		if err != nil {
-			continue
-		}
-		stat, _ := os.ReadFile(path.Join(s.proc, entry.Name(), "stat")) // it may have exited
-		if p, _ := procfs.ParseStat(string(stat)); postmaster.IsProgram(p.Name) && p.Parent == parent {
-			title, _ := os.ReadFile(path.Join(s.proc, entry.Name(), "cmdline"))
-			children = append(children, process{
-				pid: pid, title: strings.TrimRight(string(title), "\x00 "), state: p.State, ticks: p.CPU,
-			})
+	for _, pid := range s.proc.ListPIDs() {
+		if p, _ := s.proc.ReadStat(pid); postmaster.IsProgram(p.Name) && p.Parent == parent {
+			title := strings.TrimRight(s.proc.ReadFile(pid, "cmdline"), "\x00 ")
+			children = append(children, process{pid: pid, title: title, state: p.State, ticks: p.CPU})
 		}
 	}
 	return children

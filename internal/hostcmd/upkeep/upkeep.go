@@ -7,7 +7,9 @@ import (
 	"errors"
 	"os"
 	"strconv"
+	"syscall"
 
+	"github.com/pgrun/pgrun/internal/host/procfs"
 	"github.com/pgrun/pgrun/internal/hostcmd/failover"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
@@ -26,7 +28,7 @@ func run(ctx context.Context, args []string, std helper.Stdio) (int, error) {
 	if log.DataDir == "" {
 		return 0, nil
 	}
-	s := server{proc: "/proc", data: log.DataDir, signal: sendSignal}
+	s := server{proc: procfs.Local, data: log.DataDir, signal: syscall.Kill}
 	limiter := logLimiter{log: log, maxBytes: int64(megabytes) << 20, reopen: s.reopenLog, out: std.Out}
 	// Each is needed without the others.
 	return 0, errors.Join(limiter.enforce(), s.endStuckShutdown(ctx, std.Out), failover.ExpireDiscardedWAL(log.DataDir))

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/host/procfs"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
 )
 
@@ -96,18 +97,18 @@ func TestOnlyAStuckShutdownIsEnded(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var isEnded bool
-			s := server{proc: t.TempDir(), data: t.TempDir(), signal: func(pid int, signal syscall.Signal) error {
+			s := server{proc: procfs.Dir(t.TempDir()), data: t.TempDir(), signal: func(pid int, signal syscall.Signal) error {
 				isEnded = pid == 7 && signal == syscall.SIGQUIT
 				return nil
 			}}
 			must(t, os.WriteFile(s.data+"/postmaster.pid", []byte("7\n\n\n\n\n\n\n"+c.status+"\n"), 0o600))
-			must(t, os.Mkdir(s.proc+"/7", 0o700))
+			must(t, os.Mkdir(s.proc.Path(7, ""), 0o700))
 			if !c.isStale {
-				must(t, os.Symlink(s.data, s.proc+"/7/cwd"))
+				must(t, os.Symlink(s.data, s.proc.Path(7, "cwd")))
 			}
-			putChildren(t, s.proc, c.first)
+			putChildren(t, string(s.proc), c.first)
 			if c.later != "" {
-				defer time.AfterFunc(idleTime-time.Millisecond, func() { putChildren(t, s.proc, c.later) }).Stop()
+				defer time.AfterFunc(idleTime-time.Millisecond, func() { putChildren(t, string(s.proc), c.later) }).Stop()
 			}
 			must(t, s.endStuckShutdown(t.Context(), io.Discard))
 			if isEnded != c.isEnded {

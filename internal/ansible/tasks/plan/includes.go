@@ -9,6 +9,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/osfile"
 )
 
 // loadLeniently calls read to load a file. If exact is false, the file name is a template and the task might never use
@@ -37,7 +38,7 @@ func (r *taskScan) loadLeniently(exact bool, read func()) {
 }
 
 func isYAML(path string) bool {
-	return slices.Contains([]string{".yml", ".yaml", ".json"}, filepath.Ext(path)) && !isDir(path)
+	return slices.Contains([]string{".yml", ".yaml", ".json"}, filepath.Ext(path)) && !osfile.IsDir(path)
 }
 
 func (r *taskScan) includeVars(f tasks.Frame, uncertain bool) {

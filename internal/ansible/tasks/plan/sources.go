@@ -3,10 +3,11 @@ package plan
 import (
 	"errors"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
@@ -14,7 +15,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
 	"github.com/pgrun/pgrun/internal/base/lists"
-	"gopkg.in/yaml.v3"
+	"github.com/pgrun/pgrun/internal/base/osfile"
 )
 
 // maxGuesses limits how many strings are tried as names for first_found, because each is tried in combination with
@@ -110,7 +111,7 @@ func (r *taskScan) guessFiles(f tasks.Frame, plugin string) {
 	}
 	files, dirs := r.fileFinder(f), []string{""}
 	for _, pattern := range patterns {
-		if path, _ := files.Find(files.Folder, pattern); plugin == variables.LookupFirstFound && isDir(path) {
+		if path, _ := files.Find(files.Folder, pattern); plugin == variables.LookupFirstFound && osfile.IsDir(path) {
 			dirs = append(dirs, path)
 		}
 	}
@@ -122,17 +123,12 @@ func (r *taskScan) guessFiles(f tasks.Frame, plugin string) {
 		}
 	}
 	slices.Sort(r.found)
-	r.found = slices.DeleteFunc(slices.Compact(r.found), isDir)
-}
-
-func isDir(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && info.IsDir()
+	r.found = slices.DeleteFunc(slices.Compact(r.found), osfile.IsDir)
 }
 
 // scanTemplateFile adds a template file, and everything that it references, to the data sent to the host.
 func (r *taskScan) scanTemplateFile(path string, exact bool) {
-	if r.seen[path] || isDir(path) {
+	if r.seen[path] || osfile.IsDir(path) {
 		return
 	}
 	r.seen[path] = true

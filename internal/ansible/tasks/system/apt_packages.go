@@ -201,7 +201,7 @@ func markManual(ctx context.Context, c *module.Call, specs []packageSpec) error 
 	if c.Check || c.User.UID != 0 {
 		return nil
 	}
-	states, err := readText(ctx, c.Host, "/var/lib/apt/extended_states")
+	states, err := modules.ReadText(ctx, c.Host, "/var/lib/apt/extended_states")
 	if err != nil {
 		return err
 	}

@@ -105,7 +105,7 @@ func (m *aptRepository) planEdits(ctx context.Context, r modules.Reader, newFile
 		if !strings.HasSuffix(name, ".list") || name != newFile && edit.path == newFile {
 			continue
 		}
-		if edit.before, err = readText(ctx, r, edit.path); err != nil {
+		if edit.before, err = modules.ReadText(ctx, r, edit.path); err != nil {
 			return nil, err
 		}
 		lines, found := m.editLines(splitLines(edit.before))

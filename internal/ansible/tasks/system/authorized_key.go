@@ -105,7 +105,7 @@ func (m *authorizedKey) Run(ctx context.Context, c *module.Call) (module.Outcome
 		User: m.User, Key: m.Key, State: m.State, Keyfile: file,
 		ManageDir: m.ManageDir, Exclusive: m.Exclusive, Options: m.Options, Comment: m.Comment,
 	}
-	before, err := readText(ctx, c.Host, file)
+	before, err := modules.ReadText(ctx, c.Host, file)
 	if err != nil {
 		return nil, err
 	}

@@ -128,10 +128,10 @@ func (m *cron) readCrontab(ctx context.Context, c *module.Call) (string, error) 
 		if !cronFileName.MatchString(path.Base(m.filePath())) {
 			c.Warn("cron ignores " + m.filePath() + ": the file name may contain only letters, digits, _ and -")
 		}
-		return readText(ctx, c.Host, m.filePath())
+		return modules.ReadText(ctx, c.Host, m.filePath())
 	}
 	// Reading the spool file avoids starting a process. If it is unreadable or has another format, use crontab -l.
-	spool, _ := readText(ctx, c.Host, "/var/spool/cron/crontabs/"+path.Base(cmp.Or(m.User, c.User.Name)))
+	spool, _ := modules.ReadText(ctx, c.Host, "/var/spool/cron/crontabs/"+path.Base(cmp.Or(m.User, c.User.Name)))
 	if header := spoolHeader.FindString(spool); header != "" {
 		return spool[len(header):], nil
 	}

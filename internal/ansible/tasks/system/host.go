@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net/url"
 	"path"
 	"strings"
@@ -54,15 +53,6 @@ func hasExitCode(err error, code int) bool {
 	return errors.As(err, &exit) && exit.Code == code
 }
 
-// readText reads a file, and returns "" if it is missing.
-func readText(ctx context.Context, r modules.Reader, name string) (string, error) {
-	text, err := r.ReadFile(ctx, name, modules.MaxFile)
-	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil
-	}
-	return string(text), err
-}
-
 // resolveSymlinks returns the final target of a symlink, so that writing the file preserves the link.
 func resolveSymlinks(ctx context.Context, r modules.Reader, name string) (string, error) {
 	for range maxHops {
@@ -74,7 +64,7 @@ func resolveSymlinks(ctx context.Context, r modules.Reader, name string) (string
 			return name, nil
 		}
 		// modules.Host refuses to follow a link that another user could have created. In that case this read fails.
-		if _, err := readText(ctx, r, name); err != nil {
+		if _, err := modules.ReadText(ctx, r, name); err != nil {
 			return "", err
 		}
 		name = resolveAgainst(path.Dir(name), stat.Target)

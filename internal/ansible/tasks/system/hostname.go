@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/modules"
 )
 
 type hostname struct {
@@ -39,14 +40,14 @@ func (m *hostname) Run(ctx context.Context, c *module.Call) (module.Outcome, err
 	if err := m.ensureName(ctx, c, r, "/proc/sys/kernel/hostname", "--transient"); err != nil {
 		return nil, err
 	}
-	hosts, err := readText(ctx, c.Host, "/etc/hosts")
+	hosts, err := modules.ReadText(ctx, c.Host, "/etc/hosts")
 	r.Facts = module.FindHostnames(m.Name, hosts)
 	return r, err
 }
 
 func (m *hostname) ensureName(ctx context.Context, c *module.Call, r *hostnameResult, file string,
 	options ...string) error {
-	current, err := readText(ctx, c.Host, file)
+	current, err := modules.ReadText(ctx, c.Host, file)
 	if err != nil {
 		return err
 	}

@@ -66,7 +66,7 @@ func findLocale(list, name string) string {
 }
 
 func (m *localeGen) generateLocales(ctx context.Context, c *module.Call, r *module.Result, entries []string) error {
-	before, err := readText(ctx, c.Host, localeListPath)
+	before, err := modules.ReadText(ctx, c.Host, localeListPath)
 	if err != nil {
 		return err
 	}

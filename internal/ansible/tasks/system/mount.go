@@ -56,7 +56,7 @@ func (m *mount) Run(ctx context.Context, c *module.Call) (module.Outcome, error)
 		m.Options += ",noauto"
 	}
 	r := &mountResult{fstabEntry: m.fstabEntry, Boot: yesNo(m.Boot)}
-	before, err := readText(ctx, c.Host, m.Fstab)
+	before, err := modules.ReadText(ctx, c.Host, m.Fstab)
 	if err != nil {
 		return nil, err
 	}

@@ -67,7 +67,7 @@ func (m *openSSHKeypair) Run(ctx context.Context, c *module.Call) (module.Outcom
 	}
 	r := &keypairResult{Size: m.keyBits(), Type: m.Type, Filename: string(m.Path)}
 	file := c.AbsolutePath(ctx, m.Path)
-	private, err := readText(ctx, c.Host, file)
+	private, err := modules.ReadText(ctx, c.Host, file)
 	if err != nil {
 		return nil, err
 	}
@@ -154,7 +154,7 @@ func (m *openSSHKeypair) generateKey(ctx context.Context, c *module.Call, r *key
 
 func (m *openSSHKeypair) ensurePublicKey(ctx context.Context, c *module.Call, r *keypairResult, file string,
 	key ssh.PublicKey) error {
-	public, err := readText(ctx, c.Host, file)
+	public, err := modules.ReadText(ctx, c.Host, file)
 	if err != nil {
 		return err
 	}

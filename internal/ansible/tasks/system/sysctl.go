@@ -58,11 +58,11 @@ func (m *sysctl) Run(ctx context.Context, c *module.Call) (module.Outcome, error
 	if err != nil {
 		return nil, err
 	}
-	before, err := readText(ctx, c.Host, file)
+	before, err := modules.ReadText(ctx, c.Host, file)
 	if err != nil {
 		return nil, err
 	}
-	live, _ := readText(ctx, c.Host, modules.SysctlPath(m.Name)) // an unreadable value counts as different
+	live, _ := modules.ReadText(ctx, c.Host, modules.SysctlPath(m.Name)) // an unreadable value counts as different
 	drifts := m.State == present && !slices.Equal(strings.Fields(live), strings.Fields(m.wantedValue()))
 	// Set the live value first, so that a value that the kernel rejects is not saved in the file.
 	if drifts && m.Set {

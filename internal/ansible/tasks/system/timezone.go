@@ -42,7 +42,7 @@ func (m *timezone) Run(ctx context.Context, c *module.Call) (module.Outcome, err
 	if m.Clock == "" {
 		return r, nil
 	}
-	adjtime, err := readText(ctx, c.Host, "/etc/adjtime")
+	adjtime, err := modules.ReadText(ctx, c.Host, "/etc/adjtime")
 	if err != nil {
 		return nil, err
 	}

@@ -180,7 +180,7 @@ func (m *user) makeHome(ctx context.Context, c *module.Call, r *userResult) erro
 }
 
 func homeMode(ctx context.Context, r modules.Reader) (fs.FileMode, error) {
-	settings, err := readText(ctx, r, "/etc/login.defs")
+	settings, err := modules.ReadText(ctx, r, "/etc/login.defs")
 	mode := fs.FileMode(0o755)
 	for _, setting := range loginModes.FindAllStringSubmatch(settings, -1) {
 		bits, _ := strconv.ParseUint(setting[2], 8, 12) // the regexp matches only octal digits
@@ -210,7 +210,7 @@ func findAccount(ctx context.Context, r modules.Reader, name string) (*accountRe
 
 // readUserEntry returns the fields of a user's line in /etc/passwd or /etc/shadow.
 func readUserEntry(ctx context.Context, r modules.Reader, file, name string) ([]string, error) {
-	text, err := readText(ctx, r, file)
+	text, err := modules.ReadText(ctx, r, file)
 	for _, line := range splitLines(text) {
 		if strings.HasPrefix(line, name+":") {
 			return strings.Split(line, ":"), nil

@@ -43,7 +43,7 @@ func (k *keyPair) ensureKey(ctx context.Context, c *module.Call, r *userResult, 
 	if err != nil {
 		return err
 	}
-	public, err := readText(ctx, c.Host, file+".pub")
+	public, err := modules.ReadText(ctx, c.Host, file+".pub")
 	if err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func (k *keyPair) ensureKey(ctx context.Context, c *module.Call, r *userResult, 
 // writeKeyFiles writes the private and public key files, and returns the public key.
 func (k *keyPair) writeKeyFiles(ctx context.Context, h modules.Host, file string, owner *accountResult) (string,
 	error) {
-	hostname, err := readText(ctx, h, "/proc/sys/kernel/hostname")
+	hostname, err := modules.ReadText(ctx, h, "/proc/sys/kernel/hostname")
 	if err != nil {
 		return "", err
 	}

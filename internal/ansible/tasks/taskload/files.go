@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/pyregexp"
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/osfile"
 )
 
 // fileVersion identifies the content of a file at the time it was loaded.
@@ -126,7 +127,7 @@ func listVarFiles(dir string, a *tasks.VarsArgs, depth int) ([]string, error) {
 	for _, entry := range entries {
 		var paths []string
 		switch path := filepath.Join(dir, entry.Name()); {
-		case !isDir(path):
+		case !osfile.IsDir(path):
 			paths, err = selectVarFile(path, a)
 			own = append(own, paths...)
 		case entry.IsDir() && depth != a.Depth:

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
@@ -29,7 +30,7 @@ func (p *Play) findRoleDir(name string, f tasks.Frame) string {
 			path = filepath.Clean(name)
 		}
 		for _, part := range []string{"tasks", "defaults", "vars", "handlers", "meta"} {
-			if isDir(filepath.Join(path, part)) && name != "" {
+			if osfile.IsDir(filepath.Join(path, part)) && name != "" {
 				path, _ = filepath.Abs(path) // cannot fail: the path was found, so the working directory exists
 				return path
 			}
@@ -49,7 +50,7 @@ func (p *Play) findCollectionRole(name string) string {
 		}
 		for _, base := range append([]string{filepath.Join(p.Dir, "collections")}, p.CollectionsPath...) {
 			base, _ = filepath.Abs(strings.TrimSuffix(base, "/ansible_collections")) // on error nothing is found
-			if path := filepath.Join(base, "ansible_collections", parts[0], parts[1], "roles", parts[2]); isDir(path) {
+			if path := filepath.Join(base, "ansible_collections", parts[0], parts[1], "roles", parts[2]); osfile.IsDir(path) {
 				return path
 			}
 		}
@@ -77,11 +78,6 @@ func (p *Play) RoleNames(f tasks.Frame) []string {
 		}
 	}
 	return names
-}
-
-func isDir(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && info.IsDir()
 }
 
 // AddRole adds a role that is listed under the play's "roles" key and is loaded from a directory.
@@ -223,8 +219,7 @@ func (p *Play) roleFile(by *tasks.Task, role, part, name string) string {
 
 func findRoleFile(role, part, name string) string {
 	for _, end := range []string{".yml", ".yaml", ".json", ""} {
-		path := filepath.Join(role, part, name+end)
-		if _, err := os.Stat(path); err == nil {
+		if path := filepath.Join(role, part, name+end); osfile.Exists(path) {
 			return path
 		}
 	}
@@ -237,7 +232,7 @@ func (p *Play) loadRoleVars(by *tasks.Task, role, part, name string) []tasks.Lay
 	if path == "" {
 		return nil
 	}
-	if !isDir(path) {
+	if !osfile.IsDir(path) {
 		return []tasks.Layer{p.VarFile(path, "")}
 	}
 	var layers []tasks.Layer

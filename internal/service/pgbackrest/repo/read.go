@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"path"
 	"slices"
 	"strconv"
@@ -70,10 +69,7 @@ var repoOption = regexp.MustCompile(`(?m)^repo([0-9]+)-`)
 
 // configuredRepos returns the numbers of this host's repositories.
 func configuredRepos(ctx context.Context, r modules.Reader, c Client) (numbers []int, err error) {
-	text, err := r.ReadFile(ctx, c.Config(), 0)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
+	text, err := modules.ReadOptional(ctx, r, c.Config(), 0)
 	for _, found := range repoOption.FindAllSubmatch(text, -1) {
 		number, _ := strconv.Atoi(string(found[1]))
 		numbers = append(numbers, number)
