@@ -7,8 +7,10 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/pgrun/pgrun/internal/ansible/value"
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 var (
@@ -113,11 +115,7 @@ func capitalizeWord(s string) string {
 
 func splitLines(s string) []string {
 	checkSize(strings.Count(s, "\n") * itemBytes)
-	var all []string
-	for line := range strings.Lines(s) {
-		all = append(all, strings.TrimSuffix(strings.TrimSuffix(line, "\n"), "\r"))
-	}
-	return all
+	return lists.Lines(s)
 }
 
 func stripFilter(c *call) string {

@@ -67,3 +67,11 @@ func JoinFirst(texts []string, limit int) string {
 	}
 	return fmt.Sprintf("%s and %d more", strings.Join(texts[:limit], ", "), len(texts)-limit)
 }
+
+// Lines returns the lines of a text without their ends, which are LF or CR LF.
+func Lines(text string) (lines []string) {
+	for line := range strings.Lines(text) {
+		lines = append(lines, strings.TrimSuffix(strings.TrimSuffix(line, "\n"), "\r"))
+	}
+	return lines
+}

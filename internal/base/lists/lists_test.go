@@ -58,3 +58,11 @@ func TestLongListsAreCounted(t *testing.T) {
 		}
 	}
 }
+
+func TestLines(t *testing.T) {
+	for text, want := range map[string][]string{"": nil, "\n": {""}, "a\r\n\nb": {"a", "", "b"}, "a\n": {"a"}} {
+		if got := Lines(text); !slices.Equal(got, want) {
+			t.Errorf("%q has the lines %q", text, got)
+		}
+	}
+}

@@ -25,11 +25,20 @@ func Identifier(name string) string { return `"` + strings.ReplaceAll(name, `"`,
 
 // Literal returns text as an SQL string, which does not depend on standard_conforming_strings.
 func Literal(text string) string {
-	quoted := "'" + strings.ReplaceAll(text, "'", "''") + "'"
+	quoted := StandardLiteral(text)
 	if strings.Contains(text, `\`) {
 		return "E" + strings.ReplaceAll(quoted, `\`, `\\`)
 	}
 	return quoted
+}
+
+// StandardLiteral returns text as an SQL string in the form that a server prints with standard_conforming_strings on.
+// It is for text that is compared with the server's, or is shown to the operator. Other statements use Literal.
+func StandardLiteral(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }
+
+// Conninfo returns a value for a connection string of libpq.
+func Conninfo(value string) string {
+	return "'" + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(value) + "'"
 }
 
 // ShownIdentifier is Identifier for a statement that a message shows.

@@ -31,3 +31,14 @@ func TestShownSQLKeepsItsNames(t *testing.T) {
 		}
 	}
 }
+
+func TestQuotesAndBackslashes(t *testing.T) {
+	const text = `a'b\c`
+	for got, want := range map[string]string{
+		Literal(text): `E'a''b\\c'`, StandardLiteral(text): `'a''b\c'`, Conninfo(text): `'a\'b\\c'`,
+	} {
+		if got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}

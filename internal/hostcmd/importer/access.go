@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+
+	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
 const selectHasCron = "SELECT true FROM pg_catalog.pg_extension WHERE extname OPERATOR(pg_catalog.=) 'pg_cron'"
@@ -92,8 +94,8 @@ func (l *link) copyJobs(ctx context.Context) error {
 	target := "cron.job (" + columns + ", nodeport, username)"
 	return l.local.exec(ctx, "DELETE FROM cron.job", factJobs.formatDelete(),
 		"INSERT INTO "+target+" SELECT "+columns+", "+l.Local.Ports[0]+
-			", coalesce(pg_catalog.json_extract_path_text("+literal(string(names))+", username), username)"+
-			" FROM pg_catalog.json_populate_recordset(NULL::cron.job, "+literal(jobs)+")",
+			", coalesce(pg_catalog.json_extract_path_text("+quote.Literal(string(names))+", username), username)"+
+			" FROM pg_catalog.json_populate_recordset(NULL::cron.job, "+quote.Literal(jobs)+")",
 		"SELECT pg_catalog.setval('cron.jobid_seq', pg_catalog.max(jobid)) FROM cron.job", suspendJobs)
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -102,12 +103,12 @@ func (a access) planBlock() (statements []string, unblock facts) {
 	}
 	alter := "ALTER DATABASE " + a.Database
 	for name, value := range settings {
-		statements = append(statements, alter+" SET "+name+" TO "+literal(value))
+		statements = append(statements, alter+" SET "+name+" TO "+quote.StandardLiteral(value))
 		unblock[settingFact+name] = alter + " RESET " + name
 	}
 	for _, setting := range a.Settings {
 		if name, value, _ := strings.Cut(setting, "="); settings[name] != "" {
-			unblock[settingFact+name] = alter + " SET " + name + " TO " + literal(value)
+			unblock[settingFact+name] = alter + " SET " + name + " TO " + quote.StandardLiteral(value)
 		}
 	}
 	return statements, unblock
@@ -248,7 +249,7 @@ func (s *session) endSessions(ctx context.Context) error {
 		}
 		var statements []string
 		for _, c := range filter(clients, func(c client) bool { return c.CanBeEnded }) {
-			statements = append(statements, "SELECT pg_catalog.pg_terminate_backend("+literal(c.PID)+")")
+			statements = append(statements, "SELECT pg_catalog.pg_terminate_backend("+quote.Literal(c.PID)+")")
 		}
 		if err := s.exec(ctx, statements...); err != nil {
 			return err

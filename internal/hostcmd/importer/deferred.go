@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/host/parallelism"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
@@ -120,7 +121,7 @@ func (l *link) runDeferred(ctx context.Context, work facts) error {
 	for i, name := range slices.Sorted(maps.Keys(work)) {
 		l.progress.set(gauge.Reading{What: "indexes and constraints of " + l.database, Unit: "objects", Done: int64(i),
 			Total: int64(len(work))})
-		statements := []string{factDeferred.formatDelete() + " AND name OPERATOR(pg_catalog.=) " + literal(name)}
+		statements := []string{factDeferred.formatDelete() + " AND name OPERATOR(pg_catalog.=) " + quote.Literal(name)}
 		if name != deferredEntries {
 			statements = append(statements, restoreSettings, unlessGone(name))
 		} else if err := l.restoreDeferred(ctx); err != nil {

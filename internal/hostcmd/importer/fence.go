@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
 )
 
@@ -124,11 +126,11 @@ func (l *link) findUndigested(ctx context.Context, location string, fence facts,
 			return nil, err
 		}
 	}
-	uncovered := withoutDetails(subtract(listNames(tables), convertAll(covered, normalizeNames)))
+	uncovered := withoutDetails(subtract(listNames(tables), lists.Map(covered, normalizeNames)))
 	var queries []string
 	for _, t := range tables {
 		if _, is := uncovered[t.Name]; is {
-			queries = append(queries, "SELECT "+literal(t.Name)+" WHERE "+t.formatHasRows())
+			queries = append(queries, "SELECT "+quote.Literal(t.Name)+" WHERE "+t.formatHasRows())
 		}
 	}
 	filled, err := l.from.queryBatches(ctx, queries)
@@ -141,7 +143,7 @@ func (l *link) findUndigested(ctx context.Context, location string, fence facts,
 // formatHasRows goes by the size of a table that the session cannot read.
 func (t table) formatHasRows() string {
 	if !t.IsReadable || t.HasPolicy {
-		return "pg_catalog.pg_relation_size(" + literal(t.OID) + ") OPERATOR(pg_catalog.>) 0"
+		return "pg_catalog.pg_relation_size(" + quote.Literal(t.OID) + ") OPERATOR(pg_catalog.>) 0"
 	}
 	return "EXISTS (SELECT FROM ONLY " + quoteRelation(t.Name) + ")"
 }

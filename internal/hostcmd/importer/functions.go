@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
@@ -91,7 +92,7 @@ func (v vocabulary) explain(body string) string {
 		}
 	}
 	for _, name := range v.renamed {
-		if strings.Contains(body, literal(name)) {
+		if strings.Contains(body, quote.StandardLiteral(name)) {
 			return "the role " + name + " is renamed"
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
 )
 
@@ -105,7 +106,7 @@ func (l *link) refuseClients(clients []client) {
 func (l *link) refusePrepared(ctx context.Context, age string) error {
 	prepared, err := l.from.queryList(ctx, `SELECT pg_catalog.quote_literal(gid) FROM pg_catalog.pg_prepared_xacts
   WHERE database OPERATOR(pg_catalog.=) pg_catalog.current_database()
-    AND pg_catalog.now() OPERATOR(pg_catalog.-) prepared OPERATOR(pg_catalog.>) `+literal(age))
+    AND pg_catalog.now() OPERATOR(pg_catalog.-) prepared OPERATOR(pg_catalog.>) `+quote.Literal(age))
 	l.refuseNamed("", l.database+" has prepared transactions on "+l.from.name, prepared,
 		advice.Say("end them with COMMIT PREPARED or ROLLBACK PREPARED"))
 	return err
@@ -120,7 +121,7 @@ func (l *link) setPublishing(ctx context.Context, isOn bool) error {
 	} else if err := l.from.requireBlocked(ctx); err != nil {
 		return err
 	}
-	option := "(publish = " + literal(actions) + ")"
+	option := "(publish = " + quote.Literal(actions) + ")"
 	return l.from.exec(ctx, "ALTER PUBLICATION "+l.name+" SET "+option)
 }
 

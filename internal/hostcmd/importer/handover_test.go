@@ -13,6 +13,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/pg/pgclient/pgtest"
 )
@@ -51,7 +52,7 @@ func startFakePair(t *testing.T) *fakePair {
 	p := &fakePair{source: fakeSide{name: "source"}, local: fakeSide{name: "local", isBlocked: true}}
 	p.request = Request{Source: p.serve(t, &p.source), Local: p.serve(t, &p.local), Databases: []string{"app"},
 		IgnoresRights: true}
-	p.watched = facts{"SET application_name TO " + literal(BlockMark): "block", " ENABLE": "enable",
+	p.watched = facts{"SET application_name TO " + quote.Literal(BlockMark): "block", " ENABLE": "enable",
 		"publish = ''": "mute", "setval": "setval"}
 	return p
 }

@@ -3,7 +3,6 @@ package importer
 import (
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
@@ -29,10 +28,6 @@ func quoteRelation(name string) string {
 		return name
 	}
 	return `"` + strings.Replace(name, ".", `".`, 1)
-}
-
-func convertAll(names []string, convert func(string) string) []string {
-	return lists.Map(names, convert)
 }
 
 // intersect returns the names that the second list has too.

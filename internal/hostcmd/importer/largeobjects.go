@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
 // largeObject is a large object without its content.
@@ -31,7 +32,8 @@ type largeObjectGrant struct {
 // formatAccess returns the statements for the owner, the privileges and the comment.
 func (o largeObject) formatAccess(names roleMap) []string {
 	object, owner := "LARGE OBJECT "+o.OID, quoteGrantee(names.apply(o.Owner))
-	statements := []string{"COMMENT ON " + object + " IS " + literal(o.Comment), "ALTER " + object + " OWNER TO " + owner}
+	statements := []string{"COMMENT ON " + object + " IS " + quote.Literal(o.Comment),
+		"ALTER " + object + " OWNER TO " + owner}
 	if o.HasACL {
 		statements = append(statements, "REVOKE ALL ON "+object+" FROM "+owner)
 	}
@@ -116,7 +118,7 @@ func (l *link) copyLargeObjects(ctx context.Context) error {
 		if wanted.Digest == has.Digest && slices.Equal(wanted.formatAccess(names), has.formatAccess(merged)) {
 			delete(from, oid)
 		} else {
-			stale = append(stale, "SELECT pg_catalog.lo_unlink("+literal(oid)+")")
+			stale = append(stale, "SELECT pg_catalog.lo_unlink("+quote.Literal(oid)+")")
 		}
 	}
 	_, err = l.to.queryBatches(ctx, stale)
@@ -132,7 +134,7 @@ func (l *link) copyLargeObjects(ctx context.Context) error {
 }
 
 func (l *link) copyLargeObject(ctx context.Context, object largeObject, names roleMap) error {
-	oid := literal(object.OID)
+	oid := quote.Literal(object.OID)
 	if err := l.to.exec(ctx, "BEGIN", "SELECT pg_catalog.lo_create("+oid+")"); err != nil {
 		return err
 	}
@@ -145,7 +147,7 @@ func (l *link) copyLargeObject(ctx context.Context, object largeObject, names ro
 		if err != nil {
 			return err
 		}
-		if err := l.to.exec(ctx, "SELECT pg_catalog.lo_put("+place+", "+literal(chunk)+")"); err != nil {
+		if err := l.to.exec(ctx, "SELECT pg_catalog.lo_put("+place+", "+quote.Literal(chunk)+")"); err != nil {
 			return err
 		}
 		l.progress.beat()

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
 )
 
@@ -59,7 +60,7 @@ func readBoth[T any](ctx context.Context, l *link, read func(*session, context.C
 	return from, to, err
 }
 
-func (l *link) slot() string { return literal(SlotName(l.name, l.database)) }
+func (l *link) slot() string { return quote.Literal(SlotName(l.name, l.database)) }
 
 // markers returns the table whose rows show how far the link has come.
 func (l *link) markers() string { return "pgrun_import." + l.name }
@@ -117,7 +118,7 @@ func (s *session) readFacts(ctx context.Context, kind factKind) (facts, error) {
 		return nil, err
 	}
 	return s.queryFacts(ctx, "SELECT name, value FROM pgrun_import.facts WHERE kind OPERATOR(pg_catalog.=) "+
-		literal(string(kind)))
+		quote.Literal(string(kind)))
 }
 
 // formatStore returns the statements that add or replace facts.
@@ -125,12 +126,12 @@ func (kind factKind) formatStore(f facts) string {
 	names := f.listNames()
 	return kind.formatDeleteNamed(names) + `;
 INSERT INTO pgrun_import.facts
-SELECT ` + literal(string(kind)) + ", pg_catalog.unnest(" + literals(names) + "), pg_catalog.unnest(" +
+SELECT ` + quote.Literal(string(kind)) + ", pg_catalog.unnest(" + literals(names) + "), pg_catalog.unnest(" +
 		literals(f.listValues()) + ")"
 }
 
 func (kind factKind) formatDelete() string {
-	return "DELETE FROM pgrun_import.facts WHERE kind OPERATOR(pg_catalog.=) " + literal(string(kind))
+	return "DELETE FROM pgrun_import.facts WHERE kind OPERATOR(pg_catalog.=) " + quote.Literal(string(kind))
 }
 
 func (kind factKind) formatDeleteNamed(names []string) string {

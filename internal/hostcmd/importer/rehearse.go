@@ -11,6 +11,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
 )
@@ -174,7 +175,7 @@ func (l *link) loadSample(ctx context.Context, t table) error {
 	if addresses == "{}" || len(t.Writable) == 0 {
 		return l.source.exec(ctx, "COMMIT")
 	}
-	t.Condition = "WHERE ctid OPERATOR(pg_catalog.=) ANY (" + literal(addresses) + "::pg_catalog.tid[])"
+	t.Condition = "WHERE ctid OPERATOR(pg_catalog.=) ANY (" + quote.Literal(addresses) + "::pg_catalog.tid[])"
 	sent, err := l.source.queryList(ctx, t.formatColumnSums()+t.Condition, useDefaults)
 	if err != nil {
 		return err
@@ -224,7 +225,7 @@ func (l *link) refuseColumns(ctx context.Context, t table, different []string) e
 func (l *link) adviseRecomputing(ctx context.Context, t table) (string, error) {
 	assignments, err := l.from.queryList(ctx, `SELECT pg_catalog.format('%I = %1$I', attname)
 FROM pg_catalog.pg_attribute JOIN pg_catalog.pg_attrdef ON adrelid OPERATOR(pg_catalog.=) attrelid
-WHERE attrelid OPERATOR(pg_catalog.=) `+literal(t.OID)+`
+WHERE attrelid OPERATOR(pg_catalog.=) `+quote.Literal(t.OID)+`
   AND adbin::pg_catalog.text OPERATOR(pg_catalog.~) pg_catalog.concat(':varattno ', attnum, ' ')`)
 	statement := "UPDATE " + quoteRelation(t.Name) + " SET " + joinNames(assignments)
 	return "compute them again on " + l.from.name + ": " + statement, err

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/poll"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -18,7 +19,7 @@ func (l *link) isReachable(ctx context.Context, s *session) (bool, error) {
 	admin := l.describeLocal("postgres")
 	defer admin.close(ctx)
 	return admin.queryBool(ctx, `SELECT datconnlimit OPERATOR(pg_catalog.<>) '-2' FROM pg_catalog.pg_database
-  WHERE datname OPERATOR(pg_catalog.=) `+literal(l.database))
+  WHERE datname OPERATOR(pg_catalog.=) `+quote.Literal(l.database))
 }
 
 // unsubscribe drops the subscription without its slot, so it needs no publisher.
@@ -84,7 +85,7 @@ FROM pg_catalog.pg_control_system()`)
 	return l.from.exec(ctx, unlessGone(`SELECT pg_catalog.pg_drop_replication_slot(slot_name)
   FROM pg_catalog.pg_replication_slots WHERE NOT active
     AND database OPERATOR(pg_catalog.=) pg_catalog.current_database()
-    AND slot_name OPERATOR(pg_catalog.~) `+literal(orphaned)))
+    AND slot_name OPERATOR(pg_catalog.~) `+quote.Literal(orphaned)))
 }
 
 // unpublish drops the slot and the publication.

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
 )
 
@@ -20,12 +21,12 @@ const thisDatabase = `(SELECT oid FROM pg_catalog.pg_database
 func (l *link) subscription() string {
 	return `(SELECT subid FROM pg_catalog.pg_stat_subscription JOIN pg_catalog.pg_subscription_rel
     ON srsubid OPERATOR(pg_catalog.=) subid
-  WHERE subname OPERATOR(pg_catalog.=) ` + literal(l.name) + " LIMIT 1)"
+  WHERE subname OPERATOR(pg_catalog.=) ` + quote.Literal(l.name) + " LIMIT 1)"
 }
 
 func (l *link) isSubscribed(ctx context.Context) (bool, error) {
 	return l.to.queryBool(ctx, "SELECT true FROM pg_catalog.pg_subscription WHERE subname OPERATOR(pg_catalog.=) "+
-		literal(l.name)+" AND subdbid OPERATOR(pg_catalog.=) "+thisDatabase)
+		quote.Literal(l.name)+" AND subdbid OPERATOR(pg_catalog.=) "+thisDatabase)
 }
 
 // listMembers returns the tables whose OIDs a query selects, but for the markers.
@@ -33,12 +34,12 @@ func (l *link) listMembers(ctx context.Context, s *session, oids string) ([]stri
 	names, err := s.queryList(ctx, `SELECT pg_catalog.format('%I.%I', nspname, relname) FROM pg_catalog.pg_class c
   JOIN pg_catalog.pg_namespace n ON n.oid OPERATOR(pg_catalog.=) relnamespace
   WHERE c.oid OPERATOR(pg_catalog.=) ANY (`+oids+")")
-	return subtract(convertAll(names, normalizeNames), []string{l.markers()}), err
+	return subtract(lists.Map(names, normalizeNames), []string{l.markers()}), err
 }
 
 func (l *link) listPublished(ctx context.Context) ([]string, error) {
 	return l.listMembers(ctx, l.from, `SELECT prrelid FROM pg_catalog.pg_publication_rel JOIN pg_catalog.pg_publication p
-  ON p.oid OPERATOR(pg_catalog.=) prpubid WHERE pubname OPERATOR(pg_catalog.=) `+literal(l.name))
+  ON p.oid OPERATOR(pg_catalog.=) prpubid WHERE pubname OPERATOR(pg_catalog.=) `+quote.Literal(l.name))
 }
 
 func (l *link) listSubscribed(ctx context.Context) ([]string, error) {
@@ -49,7 +50,7 @@ func (l *link) listSubscribed(ctx context.Context) ([]string, error) {
 // createPublication names its tables. FOR ALL TABLES would break the updates of a new table without a key.
 func (l *link) createPublication(ctx context.Context) error {
 	exists, err := l.from.queryBool(ctx,
-		"SELECT true FROM pg_catalog.pg_publication WHERE pubname OPERATOR(pg_catalog.=) "+literal(l.name))
+		"SELECT true FROM pg_catalog.pg_publication WHERE pubname OPERATOR(pg_catalog.=) "+quote.Literal(l.name))
 	if err != nil {
 		return err
 	}
@@ -61,7 +62,7 @@ func (l *link) createPublication(ctx context.Context) error {
 
 // alterPublication may wait long for a vacuum or an index build. Its lock holds up no reader or writer.
 func (l *link) alterPublication(ctx context.Context, verb string, tables []string) error {
-	for batch := range slices.Chunk(convertAll(tables, quoteRelation), maxLocks) {
+	for batch := range slices.Chunk(lists.Map(tables, quoteRelation), maxLocks) {
 		err := l.from.exec(ctx, "SET LOCAL lock_timeout TO 0",
 			"ALTER PUBLICATION "+l.name+" "+verb+" TABLE ONLY "+strings.Join(batch, ", ONLY "))
 		if err != nil {
@@ -115,7 +116,7 @@ func (l *link) formatPublisher(publisher, subscriber server) string {
 			}
 		}
 	}
-	return literal(address.formatConninfo(l.database) + formatKeyword("password", password) + keepalives +
+	return quote.Literal(address.formatConninfo(l.database) + formatKeyword("password", password) + keepalives +
 		formatKeyword("options", formatSenderOptions(publisher)))
 }
 

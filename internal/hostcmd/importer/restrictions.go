@@ -163,7 +163,7 @@ referred(id) AS (SELECT confrelid FROM pg_catalog.pg_constraint WHERE contype OP
   UNION SELECT confrelid FROM referred JOIN pg_catalog.pg_constraint ON conrelid OPERATOR(pg_catalog.=) id
     AND contype OPERATOR(pg_catalog.=) 'f')
 SELECT id::pg_catalog.regclass FROM (TABLE referred INTERSECT TABLE sent) hazards`)
-	return convertAll(names, normalizeNames), err
+	return lists.Map(names, normalizeNames), err
 }
 
 // maxWaitingChanges is how far pgrun looks into the slot of a subscription that fails.

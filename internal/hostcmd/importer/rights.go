@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
@@ -121,7 +122,7 @@ func (all rights) rename(names roleMap) rights {
 		case r.Kind == kindOwner:
 			value = names.apply(value)
 		case r.Kind == kindSetting && (r.Name == "role" || r.Name == "session_authorization"):
-			value = literal(names.apply(stripQuotes(value, "'")))
+			value = quote.StandardLiteral(names.apply(stripQuotes(value, "'")))
 		case r.Kind == kindPassword && names[r.Role] != "" && strings.HasPrefix(value, "md5"):
 			continue // the name is its salt
 		}
@@ -220,14 +221,14 @@ var (
 // formatSettingValue turns a stored value into what follows SET name TO. That is the same in all versions.
 func formatSettingValue(name, stored string) string {
 	if !quotedListSetting.MatchString(name) {
-		return literal(stored)
+		return quote.StandardLiteral(stored)
 	}
 	var elements []string
 	for _, element := range settingElement.FindAllString(stored, -1) {
 		if element[0] != '"' && !strings.HasSuffix(name, "_libraries") {
 			element = strings.ToLower(element)
 		}
-		elements = append(elements, literal(stripQuotes(element, `"`)))
+		elements = append(elements, quote.StandardLiteral(stripQuotes(element, `"`)))
 	}
 	return cmp.Or(strings.Join(elements, ", "), "''")
 }

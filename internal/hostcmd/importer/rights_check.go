@@ -5,6 +5,7 @@ import (
 	"maps"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // checkRoles names the roles that could not log in, or are not in the new cluster what they are on the source.
@@ -30,7 +31,7 @@ func (x *rightsTransfer) checkPasswordReaders(ctx context.Context) error {
   AND rolname OPERATOR(pg_catalog.!~) '^pg_' AND pg_catalog.has_table_privilege(oid, 'pg_catalog.pg_authid', 'SELECT')`)
 	if len(readers) > 0 {
 		x.requireAccepted("roles could read the password hashes in the new cluster, even if the service forbids that",
-			facts{"pg_authid": "readable by " + joinNames(convertAll(readers, x.mapRoles(x.source.listRoles()).apply))},
+			facts{"pg_authid": "readable by " + joinNames(lists.Map(readers, x.mapRoles(x.source.listRoles()).apply))},
 			advice.Say("revoke pg_read_all_data from those that must not; where the service does not allow that, do so in "+
 				"the new "+
 				"cluster after the switchover"))

@@ -7,6 +7,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+
+	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
 // factRights has a rightsHistory under the import's ID, in the new cluster's copy of the first database.
@@ -70,7 +72,7 @@ func (x *rightsTransfer) loadHistory(ctx context.Context, admin *session) error 
 	// The link's own session may be in the cluster while this task rehearses on a scratch server.
 	store := x.describeLocal(x.links[0].database)
 	exists, err := admin.queryBool(ctx, `SELECT datallowconn AND datconnlimit OPERATOR(pg_catalog.<>) '-2'
-FROM pg_catalog.pg_database WHERE datname OPERATOR(pg_catalog.=) `+literal(store.database))
+FROM pg_catalog.pg_database WHERE datname OPERATOR(pg_catalog.=) `+quote.Literal(store.database))
 	if !exists {
 		return err
 	}

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
 // selectRights has a row for each right, with the options of all its grantors. Before version 16, a membership always
@@ -102,7 +104,7 @@ func (s *rightsServer) prepare(ctx context.Context, databases []*session) (err e
 }
 
 func (s *rightsServer) formatQuery() string {
-	parameters, inherit, set, passwords := "", "u.rolinherit", "true", literal(hiddenPassword)+" FROM ordinary"
+	parameters, inherit, set, passwords := "", "u.rolinherit", "true", quote.Literal(hiddenPassword)+" FROM ordinary"
 	if s.major >= 15 {
 		parameters = "UNION ALL SELECT 'PARAMETER', parname, 10, paracl FROM pg_catalog.pg_parameter_acl"
 	}

@@ -44,7 +44,7 @@ func (s *rightsServer) formatChange(c rightChange) (statements []string) {
 }
 
 func (c rightChange) formatProperty() string {
-	object, value, verb, flag := c.formatObject(), literal(c.value), "CREATE ", c.Name
+	object, value, verb, flag := c.formatObject(), quote.StandardLiteral(c.value), "CREATE ", c.Name
 	if c.isRemoved {
 		value, verb, flag = "NULL", "DROP ", strings.TrimPrefix("NO"+c.Name, "NONO")
 	}
@@ -54,7 +54,7 @@ func (c rightChange) formatProperty() string {
 	case kindFlag:
 		return "ALTER " + object + " " + flag
 	case kindExpiry:
-		return "ALTER " + object + " VALID UNTIL " + literal(cmp.Or(c.value, "infinity"))
+		return "ALTER " + object + " VALID UNTIL " + quote.StandardLiteral(cmp.Or(c.value, "infinity"))
 	case kindPassword:
 		return "ALTER " + object + " PASSWORD " + value
 	case kindLimit:

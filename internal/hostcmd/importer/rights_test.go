@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
 // rolesWith returns roles, each given as its name and its flags. The name serves as the OID.
@@ -173,7 +175,7 @@ func TestRightsAreReadAndChangedWhileBlocked(t *testing.T) {
 	readOnly, name := settingRight("", "d", "default_transaction_read_only"), settingRight("", "d", "application_name")
 	connect := func(role string) right { return databasePrivilege(role, "d", "CONNECT") }
 	read := func() rights {
-		all := rights{connect("importer"): "", readOnly: "'on'", name: literal(BlockMark)}
+		all := rights{connect("importer"): "", readOnly: "'on'", name: quote.Literal(BlockMark)}
 		all.applyUnblock("d", unblock)
 		return all
 	}

@@ -95,9 +95,10 @@ func (t *task) copyRoles(ctx context.Context) error {
 	}
 	local := t.describeLocal("postgres")
 	defer local.close(ctx)
-	return local.exec(ctx, "DO "+literal("BEGIN CREATE ROLE "+Forward+"; EXCEPTION WHEN duplicate_object THEN NULL; END"),
+	return local.exec(ctx,
+		"DO "+quote.Literal("BEGIN CREATE ROLE "+Forward+"; EXCEPTION WHEN duplicate_object THEN NULL; END"),
 		"GRANT pg_read_all_data TO "+Forward, "ALTER ROLE "+Forward+" SET default_transaction_read_only TO off",
-		"ALTER ROLE "+Forward+" LOGIN REPLICATION BYPASSRLS PASSWORD "+literal(t.MembersPassword))
+		"ALTER ROLE "+Forward+" LOGIN REPLICATION BYPASSRLS PASSWORD "+quote.Literal(t.MembersPassword))
 }
 
 // quoteGrantee always quotes, since the two versions have different keywords. The empty name is PUBLIC.

@@ -6,6 +6,7 @@ import (
 	"math/big"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
 )
 
@@ -114,7 +115,7 @@ func (l *link) advanceSequences(ctx context.Context, all []sequence) error {
 			return fmt.Errorf("sequence %s: %w", s.Name, err)
 		}
 		next, hasFullMargin := s.advance(now.Last, now.Used)
-		set := "SELECT pg_catalog.setval(" + literal(s.Name) + ", " + fmt.Sprint(next) + ")"
+		set := "SELECT pg_catalog.setval(" + quote.Literal(s.Name) + ", " + fmt.Sprint(next) + ")"
 		if err := l.local.exec(ctx, commitLazily, set); err != nil {
 			return err
 		}

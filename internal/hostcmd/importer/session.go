@@ -14,6 +14,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/poll"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -264,15 +265,13 @@ func (s *session) execYielding(ctx context.Context, statements ...string) error 
 	})
 }
 
-func literal(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }
-
 func literals(texts []string) string {
-	return "ARRAY[" + lists.Join(texts, ", ", literal) + "]::pg_catalog.text[]"
+	return "ARRAY[" + lists.Join(texts, ", ", quote.Literal) + "]::pg_catalog.text[]"
 }
 
 // unlessGone wraps a statement whose table or role may not exist.
 func unlessGone(statement string) string {
-	return "DO " + literal("BEGIN EXECUTE "+literal(statement)+
+	return "DO " + quote.Literal("BEGIN EXECUTE "+quote.Literal(statement)+
 		"; EXCEPTION WHEN undefined_object OR undefined_table OR invalid_schema_name THEN NULL; END")
 }
 

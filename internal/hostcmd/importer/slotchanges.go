@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/poll"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -32,8 +33,8 @@ WHERE xid OPERATOR(pg_catalog.=) ANY (SELECT xid FROM messages WHERE kind OPERAT
 //
 // Bounded: a subscription that is disabled, or keeps failing, leaves the slot within seconds.
 func (l *link) readSlotChanges(ctx context.Context, after, limit string) (facts, error) {
-	query := strings.NewReplacer("$slot", l.slot(), "$limit", limit, "$publication", literal(l.name),
-		"$after", literal(after), "$markers", literal(l.markers())).Replace(selectSlotChanges)
+	query := strings.NewReplacer("$slot", l.slot(), "$limit", limit, "$publication", quote.Literal(l.name),
+		"$after", quote.Literal(after), "$markers", quote.Literal(l.markers())).Replace(selectSlotChanges)
 	var byOID facts
 	err := poll.Retry(ctx, modules.Pause, 100*time.Millisecond, 20*time.Second, func() (_ bool, err error) {
 		if err := l.from.exec(ctx, stopConversion); err != nil { // a row of SQL_ASCII may not be UTF-8

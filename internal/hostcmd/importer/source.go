@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/pg/pguri"
 )
 
@@ -101,9 +102,7 @@ func (s Source) formatConninfo(database string) string {
 	return text + "connect_timeout=10 target_session_attrs=read-write "
 }
 
-func formatKeyword(name, value string) string {
-	return name + "='" + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(value) + "' "
-}
+func formatKeyword(name, value string) string { return name + "=" + quote.Conninfo(value) + " " }
 
 // ExplainIAM returns an addition to the advice for a failed login, if RDS may have expected an IAM token.
 func ExplainIAM(err error) string {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
 )
 
@@ -15,7 +16,7 @@ import (
 // little left to copy, and errors show up early.
 func (l *link) copyUnreplicated(ctx context.Context) error {
 	if l.name == Reverse { // the source's digests are about to change
-		forget := factFence.formatDelete() + " AND name OPERATOR(pg_catalog.<>) " + literal(fenceLocation)
+		forget := factFence.formatDelete() + " AND name OPERATOR(pg_catalog.<>) " + quote.Literal(fenceLocation)
 		if err := l.to.exec(ctx, forget); err != nil {
 			return err
 		}
@@ -99,7 +100,7 @@ func (l *link) copySequences(ctx context.Context) error {
 		if from[i] == "" { // some minor releases leave an unlogged sequence so after a failover
 			l.warn("the sequence " + name + " of " + l.database + " is damaged on " + l.from.name + ", so it is not copied")
 		} else if from[i] != to[i] {
-			changes = append(changes, "SELECT pg_catalog.setval("+literal(name)+", "+from[i]+")")
+			changes = append(changes, "SELECT pg_catalog.setval("+quote.Literal(name)+", "+from[i]+")")
 		}
 	}
 	_, err = l.to.queryBatches(ctx, changes)
@@ -141,7 +142,7 @@ func (l *link) reloadTable(ctx context.Context, sent table) error {
 // streamRows adds the rows that satisfy a table's Condition to the receiving side. Both sessions are connected.
 func (l *link) streamRows(ctx context.Context, t table, columns []string) error {
 	name, list := quoteRelation(t.Name), strings.Join(columns, ", ")
-	encoding := " ENCODING " + literal(l.from.conn.ParameterStatus("server_encoding")) // SQL_ASCII may not be UTF-8
+	encoding := " ENCODING " + quote.Literal(l.from.conn.ParameterStatus("server_encoding")) // SQL_ASCII may not be UTF-8
 	target := strings.TrimSuffix(name+"("+list+")", "()")
 	reader, writer := io.Pipe()
 	var unsent error

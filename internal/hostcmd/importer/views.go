@@ -7,6 +7,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
 // factRefreshed has the digest of each materialized view as pgrun has left it in the new cluster.
@@ -45,7 +46,7 @@ func (v materializedView) formatRefresh() string {
 	if !v.IsPopulated {
 		return "REFRESH MATERIALIZED VIEW " + quoteRelation(v.Name) + " WITH NO DATA"
 	}
-	return strings.Replace(useOwnerSettings, "$view", literal(v.Name), 1) +
+	return strings.Replace(useOwnerSettings, "$view", quote.Literal(v.Name), 1) +
 		"REFRESH MATERIALIZED VIEW " + quoteRelation(v.Name) + "; ANALYZE " + quoteRelation(v.Name)
 }
 
@@ -57,7 +58,7 @@ func (l *link) listViews(ctx context.Context) ([]materializedView, error) {
 	}
 	received, err := l.to.queryList(ctx,
 		"SELECT oid::pg_catalog.regclass FROM pg_catalog.pg_class WHERE relkind OPERATOR(pg_catalog.=) 'm'")
-	received = convertAll(received, normalizeNames)
+	received = lists.Map(received, normalizeNames)
 	return slices.DeleteFunc(views, func(v materializedView) bool {
 		return !slices.Contains(received, normalizeNames(v.Name))
 	}), err
@@ -66,7 +67,7 @@ func (l *link) listViews(ctx context.Context) ([]materializedView, error) {
 // readViewDigest returns "unpopulated" for a view that cannot be read.
 func (s *session) readViewDigest(ctx context.Context, name string) (string, error) {
 	is, err := s.queryBool(ctx, "SELECT relispopulated FROM pg_catalog.pg_class WHERE oid OPERATOR(pg_catalog.=) "+
-		literal(name)+"::pg_catalog.regclass")
+		quote.Literal(name)+"::pg_catalog.regclass")
 	if !is {
 		return "unpopulated", err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
@@ -235,7 +236,7 @@ func (l *link) sendMarker(ctx context.Context, token string) error {
 }
 
 func (l *link) formatMarker(token string) string {
-	return "DELETE FROM " + l.markers() + "; INSERT INTO " + l.markers() + " VALUES (" + literal(token) + ")"
+	return "DELETE FROM " + l.markers() + "; INSERT INTO " + l.markers() + " VALUES (" + quote.Literal(token) + ")"
 }
 
 // awaitMarker returns once the receiving side has all that the sending side had committed at the call.
@@ -250,7 +251,7 @@ func (l *link) followMarker(ctx context.Context, onMoved func()) error {
 	failure := l.sendMarker(ctx, token)
 	for checked := began; ; {
 		hasArrived, err := l.to.queryBool(ctx,
-			"SELECT EXISTS (SELECT FROM "+l.markers()+" WHERE token OPERATOR(pg_catalog.=) "+literal(token)+")")
+			"SELECT EXISTS (SELECT FROM "+l.markers()+" WHERE token OPERATOR(pg_catalog.=) "+quote.Literal(token)+")")
 		if hasArrived {
 			return nil
 		}

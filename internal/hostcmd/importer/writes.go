@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
 // A trigger on each table of a blocked side records the transactions that write there. Unlike a statistics counter,
@@ -29,7 +30,7 @@ END`
 
 func formatWriteFunction(body string) string {
 	return "CREATE OR REPLACE FUNCTION pgrun_import.record_write() RETURNS pg_catalog.trigger LANGUAGE plpgsql " +
-		"SECURITY DEFINER SET search_path TO pg_catalog, pg_temp AS " + literal(body)
+		"SECURITY DEFINER SET search_path TO pg_catalog, pg_temp AS " + quote.Literal(body)
 }
 
 const (

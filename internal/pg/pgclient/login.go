@@ -14,6 +14,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/xdg-go/stringprep"
+
+	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
 // closeTimeout limits the cancel request and the Terminate message at the end of a session.
@@ -191,6 +193,5 @@ func neutralConfig() (*pgconn.Config, error) {
 	if _, err := file.WriteString("[empty]\n"); err != nil {
 		return nil, fmt.Errorf("cannot override PGSERVICE: %w", err)
 	}
-	quoted := strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(file.Name())
-	return pgconn.ParseConfig(neutralDSN + " service=empty servicefile='" + quoted + "'")
+	return pgconn.ParseConfig(neutralDSN + " service=empty servicefile=" + quote.Conninfo(file.Name()))
 }

@@ -8,12 +8,14 @@ import (
 	"strconv"
 	"strings"
 
+	"gopkg.in/yaml.v3"
+
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/postgresql"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/pg/pgclient"
-	"gopkg.in/yaml.v3"
 )
 
 var (
@@ -105,7 +107,7 @@ func (m *query) setupSQL() (sql string) {
 		sql = "BEGIN;"
 	}
 	if m.Role != "" {
-		sql += "SET ROLE " + postgresql.QuoteName(m.Role) + ";"
+		sql += "SET ROLE " + quote.Identifier(m.Role) + ";"
 	}
 	if len(m.SearchPath) > 0 {
 		list := sqlLiteral(value.Text(strings.Join(m.SearchPath, ", ")))

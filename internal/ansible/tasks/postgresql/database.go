@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
 type database struct {
@@ -76,9 +77,9 @@ func (m *database) ensureDatabase(ctx context.Context, s *session) error {
 	case m.State == absent && current == nil:
 		return nil
 	case m.State == absent && m.Force:
-		return s.applyStatements(ctx, "DROP DATABASE "+QuoteName(m.Name)+forceOption)
+		return s.applyStatements(ctx, "DROP DATABASE "+quote.Identifier(m.Name)+forceOption)
 	case m.State == absent:
-		return s.applyStatements(ctx, "DROP DATABASE "+QuoteName(m.Name))
+		return s.applyStatements(ctx, "DROP DATABASE "+quote.Identifier(m.Name))
 	case current == nil:
 		err = s.applyStatements(ctx, m.formatCreate())
 	default:
@@ -94,11 +95,11 @@ func (m *database) ensureDatabase(ctx context.Context, s *session) error {
 const forceOption = " (FORCE)"
 
 func (m *database) formatCreate() string {
-	return "CREATE DATABASE " + QuoteName(m.Name) + formatClause("OWNER", m.Owner, QuoteName) +
-		formatClause("TEMPLATE", m.Template, QuoteName) + formatClause("ENCODING", m.Encoding, QuoteString) +
+	return "CREATE DATABASE " + quote.Identifier(m.Name) + formatClause("OWNER", m.Owner, quote.Identifier) +
+		formatClause("TEMPLATE", m.Template, quote.Identifier) + formatClause("ENCODING", m.Encoding, QuoteString) +
 		formatClause("LC_COLLATE", m.Collate, QuoteString) + formatClause("LC_CTYPE", m.Ctype, QuoteString) +
 		formatClause("ICU_LOCALE", m.ICULocale, QuoteString) + formatClause("LOCALE_PROVIDER", m.Provider, QuoteString) +
-		formatClause("TABLESPACE", m.Tablespace, QuoteName) +
+		formatClause("TABLESPACE", m.Tablespace, quote.Identifier) +
 		formatClause("CONNECTION LIMIT", m.ConnLimit, strings.TrimSpace)
 }
 
@@ -118,14 +119,14 @@ func (m *database) alterDatabase(ctx context.Context, s *session, current row) e
 		}
 	}
 	var statements []string
-	alter := func(p property, quote func(string) string) {
+	alter := func(p property, format func(string) string) {
 		if p.wanted != "" && p.wanted != p.current {
-			statements = append(statements, "ALTER DATABASE "+QuoteName(m.Name)+formatClause(p.name, p.wanted, quote))
+			statements = append(statements, "ALTER DATABASE "+quote.Identifier(m.Name)+formatClause(p.name, p.wanted, format))
 		}
 	}
-	alter(property{"OWNER TO", m.Owner, current["owner"]}, QuoteName)
+	alter(property{"OWNER TO", m.Owner, current["owner"]}, quote.Identifier)
 	alter(property{"CONNECTION LIMIT", m.ConnLimit, current["datconnlimit"]}, strings.TrimSpace)
-	alter(property{"SET TABLESPACE", m.Tablespace, current["spcname"]}, QuoteName)
+	alter(property{"SET TABLESPACE", m.Tablespace, current["spcname"]}, quote.Identifier)
 	return s.applyStatements(ctx, statements...)
 }
 
@@ -136,7 +137,7 @@ func (m *database) renameDatabase(ctx context.Context, s *session, exists bool) 
 	case exists == (target != nil):
 		return fmt.Errorf("cannot rename the database %s to %s: exactly one of the two must exist", m.Name, m.Target)
 	case exists:
-		return s.applyStatements(ctx, "ALTER DATABASE "+QuoteName(m.Name)+" RENAME TO "+QuoteName(m.Target))
+		return s.applyStatements(ctx, "ALTER DATABASE "+quote.Identifier(m.Name)+" RENAME TO "+quote.Identifier(m.Target))
 	}
 	return nil
 }

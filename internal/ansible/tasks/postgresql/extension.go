@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
 type extension struct {
@@ -50,7 +51,7 @@ func (m *extension) ensureExtension(ctx context.Context, s *session, r *extensio
 	case m.State == absent && installed == nil:
 		return nil
 	case m.State == absent:
-		return s.applyStatements(ctx, "DROP EXTENSION "+QuoteName(m.Name)+m.formatCascade())
+		return s.applyStatements(ctx, "DROP EXTENSION "+quote.Identifier(m.Name)+m.formatCascade())
 	}
 	if r.Version, err = m.ensureVersion(ctx, s, r.Previous); err != nil {
 		return err
@@ -85,10 +86,12 @@ func (m *extension) ensureVersion(ctx context.Context, s *session, current strin
 		err = fmt.Errorf("the extension %s is not available: install its package on the server",
 			strings.TrimSpace(m.Name+" "+named))
 	case current == "":
-		err = s.applyStatements(ctx, "CREATE EXTENSION "+QuoteName(m.Name)+formatClause("WITH SCHEMA", m.Schema, QuoteName)+
-			formatClause("VERSION", named, QuoteString)+m.formatCascade())
+		err = s.applyStatements(ctx, "CREATE EXTENSION "+quote.Identifier(m.Name)+
+			formatClause("WITH SCHEMA", m.Schema, quote.Identifier)+formatClause("VERSION", named, QuoteString)+
+			m.formatCascade())
 	case current != available["version"]:
-		err = s.applyStatements(ctx, "ALTER EXTENSION "+QuoteName(m.Name)+" UPDATE"+formatClause("TO", named, QuoteString))
+		err = s.applyStatements(ctx,
+			"ALTER EXTENSION "+quote.Identifier(m.Name)+" UPDATE"+formatClause("TO", named, QuoteString))
 	}
 	return available["version"], err
 }

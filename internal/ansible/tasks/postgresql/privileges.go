@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -103,7 +104,7 @@ func (m *privileges) formatGrantees(ctx context.Context, s *session) (string, er
 		case implicitRole.MatchString(name):
 			grantees = append(grantees, strings.ToUpper(name))
 		case role != nil:
-			grantees = append(grantees, QuoteName(name))
+			grantees = append(grantees, quote.Identifier(name))
 		case m.FailOnRole:
 			return "", fmt.Errorf("the role %q does not exist: create it first, or set fail_on_role: false", name)
 		default:
@@ -145,9 +146,9 @@ func (m *privileges) formatObjects(ctx context.Context, s *session) (string, err
 	names := strings.Split(m.Objects, ",")
 	switch {
 	case m.Objects == allInSchema:
-		return "ALL " + strings.ToUpper(m.Type) + "S IN SCHEMA " + QuoteName(m.Schema), nil
+		return "ALL " + strings.ToUpper(m.Type) + "S IN SCHEMA " + quote.Identifier(m.Schema), nil
 	case m.Type == group:
-		return quoteList(names, QuoteName), nil
+		return quoteList(names, quote.Identifier), nil
 	case !m.isRoutine():
 		return strings.ReplaceAll(m.Type, "_", " ") + " " + quoteList(names, m.qualifyName), nil
 	}
@@ -168,9 +169,9 @@ func (m *privileges) isRoutine() bool { return m.Type == "function" || m.Type ==
 
 func (m *privileges) qualifyName(name string) string {
 	if m.Schema == "" {
-		return QuoteName(name)
+		return quote.Identifier(name)
 	}
-	return QuoteName(m.Schema) + "." + QuoteName(name)
+	return quote.Identifier(m.Schema) + "." + quote.Identifier(name)
 }
 
 // formatDefaults replaces default privileges. As in Ansible, state "absent" revokes all of them, whatever is named.
@@ -179,9 +180,9 @@ func (m *privileges) formatDefaults(grantees string) (string, error) {
 	if kinds == "ALL_DEFAULT" || m.State == absent {
 		kinds = allDefault
 	}
-	quoteRoles := func(list string) string { return quoteList(strings.Split(list, ","), QuoteName) }
+	quoteRoles := func(list string) string { return quoteList(strings.Split(list, ","), quote.Identifier) }
 	alter := "ALTER DEFAULT PRIVILEGES" + formatClause("FOR ROLE", m.TargetRoles, quoteRoles) +
-		formatClause("IN SCHEMA", m.Schema, QuoteName)
+		formatClause("IN SCHEMA", m.Schema, quote.Identifier)
 	end := ";"
 	if m.GrantOption != nil && *m.GrantOption {
 		end = " WITH GRANT OPTION;"

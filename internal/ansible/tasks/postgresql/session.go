@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/pg/pgclient"
 	"github.com/pgrun/pgrun/modules"
@@ -34,7 +35,7 @@ func (l *Login) runSession(ctx context.Context, c *module.Call, database string,
 	s := &session{Call: c, result: r, queries: []string{}}
 	err := l.WithSession(ctx, c, database, func(conn *pgclient.Conn) error {
 		if s.conn = conn; l.Role != "" {
-			if err := s.execute(ctx, "SET ROLE "+QuoteName(l.Role)); err != nil {
+			if err := s.execute(ctx, "SET ROLE "+quote.Identifier(l.Role)); err != nil {
 				return err
 			}
 		}

@@ -7,19 +7,16 @@ import (
 	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
-// QuoteName formats an identifier.
-func QuoteName(name string) string { return quote.Identifier(name) }
-
 // QuoteString formats a literal that does not depend on standard_conforming_strings.
 func QuoteString(text string) string {
-	if text = "'" + strings.ReplaceAll(text, "'", "''") + "'"; strings.Contains(text, `\`) {
-		return " E" + strings.ReplaceAll(text, `\`, `\\`)
+	if strings.Contains(text, `\`) {
+		return " " + quote.Literal(text) // as psycopg does, so that the E cannot join the word before a parameter
 	}
-	return text
+	return quote.Literal(text)
 }
 
-func quoteList(items []string, quote func(string) string) string {
-	return lists.Join(items, ",", quote)
+func quoteList(items []string, format func(string) string) string {
+	return lists.Join(items, ",", format)
 }
 
 // formatEquals compares a column by an operator that the owner of a database cannot replace.
@@ -28,11 +25,11 @@ func formatEquals(column, text string) string {
 }
 
 // formatClause returns an optional part of a statement, or "" if its argument is empty.
-func formatClause(keyword, argument string, quote func(string) string) string {
+func formatClause(keyword, argument string, format func(string) string) string {
 	if argument == "" {
 		return ""
 	}
-	return " " + keyword + " " + quote(argument)
+	return " " + keyword + " " + format(argument)
 }
 
 // planComment returns the statement that sets an object's comment, if one is needed.
@@ -40,5 +37,5 @@ func planComment(kind, name, current string, wanted *string) []string {
 	if wanted == nil || *wanted == current {
 		return nil
 	}
-	return []string{"COMMENT ON " + kind + " " + QuoteName(name) + " IS " + QuoteString(*wanted)}
+	return []string{"COMMENT ON " + kind + " " + quote.Identifier(name) + " IS " + QuoteString(*wanted)}
 }

@@ -10,11 +10,13 @@ import (
 	"strconv"
 	"strings"
 
+	"gopkg.in/yaml.v3"
+
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/base/regexp"
-	"gopkg.in/yaml.v3"
 )
 
 type user struct {
@@ -117,7 +119,7 @@ FROM pg_catalog.pg_roles WHERE `+formatEquals("rolname", m.Name))
 }
 
 func (m *user) dropRole(ctx context.Context, s *session, r *userResult) error {
-	err := s.applyStatements(ctx, "DROP USER "+QuoteName(m.Name))
+	err := s.applyStatements(ctx, "DROP USER "+quote.Identifier(m.Name))
 	if r.Removed = new(err == nil); m.FailOnUser {
 		return err
 	}
@@ -142,9 +144,9 @@ func (m *user) planAttributes(role row, clauses string) []string {
 	}
 	switch {
 	case role == nil:
-		return []string{"CREATE USER " + QuoteName(m.Name) + clauses}
+		return []string{"CREATE USER " + quote.Identifier(m.Name) + clauses}
 	case clauses != "":
-		return []string{"ALTER USER " + QuoteName(m.Name) + clauses}
+		return []string{"ALTER USER " + quote.Identifier(m.Name) + clauses}
 	}
 	return nil
 }
@@ -154,10 +156,10 @@ func (m *user) planSettings(role row) (statements []string, err error) {
 	if err := json.Unmarshal([]byte(cmp.Or(role["settings"], "[]")), &current); err != nil {
 		return nil, err
 	}
-	alter := "ALTER ROLE " + QuoteName(m.Name)
+	alter := "ALTER ROLE " + quote.Identifier(m.Name)
 	for _, setting := range current {
 		if key, _, _ := strings.Cut(setting, "="); m.ResetOthers && value.Get(m.Settings, key) == nil {
-			statements = append(statements, alter+" RESET "+QuoteName(key))
+			statements = append(statements, alter+" RESET "+quote.Identifier(key))
 		}
 	}
 	for key, n := range value.Pairs(m.Settings) {
@@ -168,7 +170,7 @@ func (m *user) planSettings(role row) (statements []string, err error) {
 		if m.Quote {
 			text = QuoteString(text)
 		}
-		statements = append(statements, alter+" SET "+QuoteName(key.Value)+" TO "+text)
+		statements = append(statements, alter+" SET "+quote.Identifier(key.Value)+" TO "+text)
 	}
 	return statements, nil
 }

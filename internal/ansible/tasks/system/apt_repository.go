@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/files"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -108,10 +109,10 @@ func (m *aptRepository) planEdits(ctx context.Context, r modules.Reader, newFile
 		if edit.before, err = modules.ReadText(ctx, r, edit.path); err != nil {
 			return nil, err
 		}
-		lines, found := m.editLines(splitLines(edit.before))
+		lines, found := m.editLines(lists.Lines(edit.before))
 		missing = missing && !found
 		lines = appendIf(lines, missing && name == newFile, normalizeSource(m.Repo))
-		if edit.after = joinLines(lines); !slices.Equal(lines, splitLines(edit.before)) {
+		if edit.after = joinLines(lines); !slices.Equal(lines, lists.Lines(edit.before)) {
 			edits = append(edits, edit)
 		}
 	}

@@ -140,7 +140,7 @@ func (m *authorizedKey) wantedKeys(ctx context.Context, c *module.Call) ([]keyLi
 		}
 	}
 	var keys []keyLine
-	for at, line := range splitLines(text) {
+	for at, line := range lists.Lines(text) {
 		if strings.TrimSpace(line) == "" || strings.HasPrefix(line, "#") {
 			continue
 		}
@@ -157,7 +157,7 @@ func (m *authorizedKey) wantedKeys(ctx context.Context, c *module.Call) ([]keyLi
 
 // editKeys returns the new file content. New and changed keys are appended at the end.
 func (m *authorizedKey) editKeys(before string, wanted []keyLine) (after string, changed bool) {
-	old := lists.Map(splitLines(before), parseKey)
+	old := lists.Map(lists.Lines(before), parseKey)
 	keys := slices.Clone(old)
 	for _, key := range wanted {
 		if m.State == absent || !slices.ContainsFunc(keys, key.equal) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/files"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -96,7 +97,7 @@ func (m *cron) Run(ctx context.Context, c *module.Call) (module.Outcome, error) 
 	if err != nil {
 		return nil, err
 	}
-	lines := splitLines(before)
+	lines := lists.Lines(before)
 	if !m.Env {
 		lines = m.editJob(lines)
 	} else if lines, err = m.editVariable(lines); err != nil {
@@ -111,10 +112,10 @@ func (m *cron) Run(ctx context.Context, c *module.Call) (module.Outcome, error) 
 		}
 	}
 	// cron ignores a crontab that does not end with a newline.
-	if slices.Equal(lines, splitLines(before)) && (before == "" || strings.HasSuffix(before, "\n")) {
+	if slices.Equal(lines, lists.Lines(before)) && (before == "" || strings.HasSuffix(before, "\n")) {
 		return r, nil
 	}
-	return r, m.writeCrontab(ctx, c, r, before, joinLines(splitLines(strings.TrimRight(joinLines(lines), "\n"))))
+	return r, m.writeCrontab(ctx, c, r, before, joinLines(lists.Lines(strings.TrimRight(joinLines(lines), "\n"))))
 }
 
 func (m *cron) filePath() string { return resolveAgainst("/etc/cron.d", string(m.File)) }

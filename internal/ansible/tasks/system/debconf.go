@@ -65,7 +65,7 @@ func (m *debconf) Run(ctx context.Context, c *module.Call) (module.Outcome, erro
 		return nil, err
 	}
 	r := &debconfResult{Current: map[string]string{}}
-	for _, line := range splitLines(shown) {
+	for _, line := range lists.Lines(shown) {
 		question, answer, _ := strings.Cut(line, ":")
 		r.Current[strings.Trim(question, "* ")] = strings.TrimSpace(answer)
 	}

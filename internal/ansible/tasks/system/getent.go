@@ -8,10 +8,12 @@ import (
 	"slices"
 	"strings"
 
+	"gopkg.in/yaml.v3"
+
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
-	"gopkg.in/yaml.v3"
 )
 
 type getent struct {
@@ -68,7 +70,7 @@ func (m *getent) parseRecords(output string) *yaml.Node {
 	}
 	var keys []string
 	records := map[string][]*yaml.Node{}
-	for _, line := range splitLines(output) {
+	for _, line := range lists.Lines(output) {
 		fields := strings.Fields(line)
 		if separator != "" {
 			fields = strings.Split(line, separator)

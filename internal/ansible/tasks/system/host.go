@@ -80,14 +80,6 @@ func resolveAgainst(dir, name string) string {
 	return path.Join(dir, name)
 }
 
-func splitLines(text string) []string {
-	var lines []string
-	for line := range strings.Lines(text) {
-		lines = append(lines, strings.TrimRight(line, "\r\n"))
-	}
-	return lines
-}
-
 func joinLines(lines []string) string {
 	if len(lines) == 0 {
 		return ""

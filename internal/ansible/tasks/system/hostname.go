@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -51,7 +52,7 @@ func (m *hostname) ensureName(ctx context.Context, c *module.Call, r *hostnameRe
 	if err != nil {
 		return err
 	}
-	if slices.Contains(splitLines(current), m.Name) {
+	if slices.Contains(lists.Lines(current), m.Name) {
 		return nil
 	}
 	set := newCommand(c, slices.Concat([]string{"hostnamectl"}, options, []string{"set-hostname", m.Name})...)

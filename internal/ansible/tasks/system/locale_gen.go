@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -57,7 +58,7 @@ func findLocale(list, name string) string {
 		language, codeset, _ := strings.Cut(name, ".")
 		return language + "." + strings.ToLower(strings.ReplaceAll(codeset, "-", ""))
 	}
-	for _, line := range splitLines(list) {
+	for _, line := range lists.Lines(list) {
 		if first, _, _ := strings.Cut(line, " "); normalize(first) == normalize(name) {
 			return strings.TrimSpace(line)
 		}
@@ -70,7 +71,7 @@ func (m *localeGen) generateLocales(ctx context.Context, c *module.Call, r *modu
 	if err != nil {
 		return err
 	}
-	lines, prefix := splitLines(before), ""
+	lines, prefix := lists.Lines(before), ""
 	if m.State == absent {
 		prefix = "# "
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/files"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -85,7 +86,7 @@ func (m *mount) Run(ctx context.Context, c *module.Call) (module.Outcome, error)
 }
 
 func (m *mount) saveFstab(ctx context.Context, c *module.Call, r *mountResult, before, after string) error {
-	if slices.Equal(splitLines(before), splitLines(after)) {
+	if slices.Equal(lists.Lines(before), lists.Lines(after)) {
 		return nil
 	}
 	file, err := resolveSymlinks(ctx, c.Host, m.Fstab)

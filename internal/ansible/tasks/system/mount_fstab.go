@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // fstabEntry is a line of an fstab file.
@@ -46,7 +47,7 @@ func (e fstabEntry) matchLine(line string) []string {
 }
 
 func (e fstabEntry) addTo(fstab string) string {
-	lines, wanted, found := splitLines(fstab), e.formatFields(), false
+	lines, wanted, found := lists.Lines(fstab), e.formatFields(), false
 	for at, line := range lines {
 		if fields := e.matchLine(line); fields != nil {
 			if found = true; !slices.Equal(fields, wanted) {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
@@ -62,7 +63,7 @@ func (m *packageFacts) Run(ctx context.Context, c *module.Call) (module.Outcome,
 
 func parsePackages(listed, nativeArch string) packagesByName {
 	packages := packagesByName{}
-	for _, line := range splitLines(listed) {
+	for _, line := range lists.Lines(listed) {
 		fields := strings.Split(line, "\t")
 		if len(fields) != 5 || fields[0] == "not-installed" || fields[0] == "config-files" {
 			continue

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -101,7 +102,7 @@ func (m *sysctl) editConfig(before string) (after string, differs bool) {
 	var lines []string
 	places := map[string]int{}
 	have := ""
-	for _, line := range splitLines(before) {
+	for _, line := range lists.Lines(before) {
 		line = strings.TrimSpace(line)
 		key, setting, ok := strings.Cut(line, "=")
 		if !ok || strings.ContainsAny(line[:1], "#;") {

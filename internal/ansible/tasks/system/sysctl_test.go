@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules/fake"
 )
 
@@ -27,7 +28,7 @@ func TestSysctl(t *testing.T) {
 		h.Say("", "sysctl")
 		checkAndRun(t, h, "sysctl: {"+c.args+"}", c.file != before || c.programs != "")
 		programs := ""
-		for _, line := range splitLines(h.Log()) {
+		for _, line := range lists.Lines(h.Log()) {
 			if program, ok := strings.CutPrefix(line, "exec "); ok {
 				programs += program + ";"
 			}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -211,7 +212,7 @@ func findAccount(ctx context.Context, r modules.Reader, name string) (*accountRe
 // readUserEntry returns the fields of a user's line in /etc/passwd or /etc/shadow.
 func readUserEntry(ctx context.Context, r modules.Reader, file, name string) ([]string, error) {
 	text, err := modules.ReadText(ctx, r, file)
-	for _, line := range splitLines(text) {
+	for _, line := range lists.Lines(text) {
 		if strings.HasPrefix(line, name+":") {
 			return strings.Split(line, ":"), nil
 		}
