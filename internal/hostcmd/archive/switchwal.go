@@ -4,12 +4,10 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"os"
-	"os/exec"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
-	"github.com/pgrun/pgrun/internal/hostcmd/inert"
+	"github.com/pgrun/pgrun/internal/hostcmd/psql"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -29,10 +27,8 @@ func switchWAL(ctx context.Context, args []string, _ helper.Stdio) (int, error) 
 	return exitCode(switchOncePromoted(ctx, func(sql string) ([]byte, error) {
 		ctx, cancel := context.WithTimeout(ctx, promotionStandstill)
 		defer cancel()
-		psql := exec.CommandContext(ctx, args[1], "-XAtqw", "-h", args[2], "-p", args[3], "-d", "postgres", "-c", sql)
-		major := inert.ServerMajor(os.ReadFile, args[2], args[3])
-		psql.Env = append(os.Environ(), "PGOPTIONS="+modules.SuperuserSessionOptions(major))
-		return psql.Output()
+		server := psql.Server{Program: args[1], Socket: args[2], Port: args[3]}
+		return server.Command(ctx, "postgres", nil, "-c", sql).Output()
 	}))
 }
 

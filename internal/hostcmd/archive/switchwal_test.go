@@ -15,7 +15,7 @@ import (
 func TestOnlyALeaderSwitchesWAL(t *testing.T) {
 	// The server is in recovery for the first two tries.
 	const script = "#!/bin/sh\necho \"$@\" >>\"$0.calls\"\n[ $(grep -c pg_switch_wal <\"$0.calls\") -ge 3 ]\n"
-	const call = "-XAtqw -h /run/postgresql -p 5433 -d postgres -c "
+	const call = "-XAtw -d dbname='postgres' -h /run/postgresql -p 5433 -c "
 	for role, tries := range map[string]int{"primary": 3, "master": 3, "replica": 0, "standby_leader": 0, "": 0} {
 		psql := filepath.Join(t.TempDir(), "psql")
 		if err := os.WriteFile(psql, []byte(script), 0o755); err != nil {

@@ -239,7 +239,7 @@ func TestMissingWALOfFormerLeader(t *testing.T) {
 		b.writeFile("pgrun_missing.prom", "")
 		b.writeFile("runuser", `#!/bin/sh
 case "$*" in
-"-u postgres -- psql -XAtw -h /run/postgresql -p 5432 "*) echo `+recovery+` ;;
+"-u postgres -- psql -XAtw -d dbname='postgres' -h /run/postgresql -p 5432 "*) echo `+recovery+` ;;
 *) echo '[{}]' ;;
 esac
 `)

@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
+	"github.com/pgrun/pgrun/internal/hostcmd/psql"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -63,11 +64,11 @@ func (h host) backUpTo(ctx context.Context, kind string, repository int) bool {
 // isLeader reports whether PostgreSQL on this host is the leader. The argument "before" is an optional command prefix
 // that switches the user.
 func (h host) isLeader(ctx context.Context, before ...string) bool {
-	major := inert.ServerMajor(os.ReadFile, h.Socket, strconv.Itoa(h.Port))
+	server := psql.Server{Program: "psql", Socket: h.Socket, Port: strconv.Itoa(h.Port)}
+	major := inert.ServerMajor(os.ReadFile, server.Socket, server.Port)
 	// a restore test's own options take precedence
 	h.env = append([]string{"PGOPTIONS=" + modules.SuperuserSessionOptions(major)}, h.env...)
-	answer, _ := h.captureOutput(ctx, append(before,
-		"psql", "-XAtw", "-h", h.Socket, "-p", strconv.Itoa(h.Port), "-d", "postgres", "-c", inRecovery)...)
+	answer, _ := h.captureOutput(ctx, append(before, server.Argv("postgres", "-c", inRecovery)...)...)
 	return answer == "f\n"
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/hostcmd/psql"
 	"github.com/pgrun/pgrun/internal/hostcmd/reindex"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -93,9 +94,8 @@ func sessionEnv(major int) []string {
 }
 
 func (t *restoreTest) runPsql(ctx context.Context, database string, args ...string) (string, error) {
-	database = "dbname='" + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(database) + "'"
-	answer, err := t.captureOutput(ctx,
-		append([]string{"psql", "-XAtw", "-v", "ON_ERROR_STOP=1", "-h", t.dir, "-d", database}, args...)...)
+	server := psql.Server{Program: "psql", Socket: t.dir, Port: "5432"}
+	answer, err := t.captureOutput(ctx, append(server.Argv(database, "-v", "ON_ERROR_STOP=1"), args...)...)
 	return strings.TrimSuffix(answer, "\n"), err
 }
 

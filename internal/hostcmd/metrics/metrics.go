@@ -16,8 +16,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/atomicfile"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
-	"github.com/pgrun/pgrun/internal/hostcmd/inert"
-	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/internal/hostcmd/psql"
 )
 
 // Commands lists the helper commands of this package.
@@ -84,16 +83,12 @@ func Databases() helper.Command {
 
 func queryDatabases(ctx context.Context, args []string, std helper.Stdio) (int, error) {
 	// A database owner may be hostile, so the session uses none of the owner's settings or functions.
-	options := modules.SuperuserSessionOptions(inert.ServerMajor(os.ReadFile, os.Getenv("PGHOST"), os.Getenv("PGPORT")),
-		"default_transaction_read_only=on", "statement_timeout=30s", "lock_timeout=2s")
+	server := psql.Server{Program: args[0], Socket: os.Getenv("PGHOST"), Port: os.Getenv("PGPORT")}
+	settings := []string{"default_transaction_read_only=on", "statement_timeout=30s", "lock_timeout=2s"}
 	query := func(database, what string) []string {
-		psql := exec.CommandContext(ctx, args[0],
-			"--no-psqlrc", "--quiet", "--no-align", "--tuples-only", "--no-password", what)
-		// The name goes in PGDATABASE, because as an argument it could be parsed as a connection string.
-		psql.Env = append(os.Environ(), "PGDATABASE="+database, "PGOPTIONS="+options,
-			"PGAPPNAME=pgrun", "PGCONNECT_TIMEOUT=5", "PGCLIENTENCODING=UTF8")
-		psql.Stderr = std.Err
-		rows, err := psql.Output()
+		c := server.Command(ctx, database, settings, "--quiet", what)
+		c.Env, c.Stderr = append(c.Env, "PGAPPNAME=pgrun", "PGCONNECT_TIMEOUT=5", "PGCLIENTENCODING=UTF8"), std.Err
+		rows, err := c.Output()
 		if err != nil {
 			fmt.Fprintf(std.Err, "psql in %q: %v\n", database, err)
 		}

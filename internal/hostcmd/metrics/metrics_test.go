@@ -47,11 +47,13 @@ func TestAKernelThatCameAfterTheBootDoesNotCount(t *testing.T) {
 func TestDatabases(t *testing.T) {
 	const script = `#!/bin/sh
 case "$PGOPTIONS" in *"search_path=pg_catalog -c role=none"*read_only=on*) ;; *) exit 9;; esac
-case "$PGDATABASE $6" in
+database=${3#"dbname='"}
+database=${database%"'"}
+case "$database $9" in
 postgres*is_in_recovery*) [ "$RECOVERY" ] || exit 2; echo "$RECOVERY";;
 postgres*datname*) printf '%s\n' zoo locked 'host=x y';;
 locked*) echo timeout >&2; exit 3;;
-*" --file=q.sql") echo "b $PGDATABASE"; echo "a $PGDATABASE";;
+*" --file=q.sql") echo "b $database"; echo "a $database";;
 esac`
 	psql := filepath.Join(t.TempDir(), "psql")
 	if err := os.WriteFile(psql, []byte(script), 0o700); err != nil {

@@ -6,16 +6,15 @@ import (
 	"os"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/hostcmd/psql"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 )
 
 // buildQuery returns the psql that sends replication commands. pg_hba.conf allows this login no SQL.
-func (c *Copy) buildQuery(psql string, commands ...string) []string {
-	argv := []string{psql, "-XAtw", "-d", c.connstring + " replication=yes connect_timeout=10"}
-	for _, command := range commands {
-		argv = append(argv, "-c", command)
-	}
-	return argv
+func (c *Copy) buildQuery(program string, commands ...string) []string {
+	args := lists.FlatMap(commands, func(command string) []string { return []string{"-c", command} })
+	return psql.Argv(program, c.connstring+" replication=yes connect_timeout=10", args...)
 }
 
 // readLeader also returns the text of the leader's history file.
