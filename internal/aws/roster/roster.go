@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/aws"
+	"github.com/pgrun/pgrun/internal/host/release"
 )
 
 const (
@@ -22,6 +23,7 @@ const (
 
 // Answer is the list of instances in a region at one time.
 type Answer struct {
+	Format  release.Format `json:"format"`
 	Asked   time.Time
 	Query   string      // digest of the query
 	Records []Record    // sorted by ID

@@ -13,7 +13,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/osfile"
@@ -79,10 +78,6 @@ func Commands() []helper.Command {
 // WAL returns the command that serves as archive_command (`wal push FILE`) and restore_command (`wal get NAME FILE`).
 func WAL() helper.Command { return withSettings("wal", (*archiver).runWAL) }
 
-// PushAll returns the command that archives a WAL file to several repositories. [WAL] supersedes it. It is kept because
-// an archive_command from an earlier release may still call it while the pgrun binary is being replaced.
-func PushAll() helper.Command { return withSettings("push-all", (*archiver).pushAllFor) }
-
 // Inherited returns the command with which a new leader archives the WAL that the former leader left unarchived.
 func Inherited() helper.Command {
 	return withSettings("archive-inherited", (*archiver).archiveInherited)
@@ -144,11 +139,4 @@ func (a *archiver) runWAL(args []string) error {
 		return a.getFile(args[1], args[2])
 	}
 	return errors.New("usage: wal push FILE, or wal get NAME FILE")
-}
-
-func (a *archiver) pushAllFor(args []string) error {
-	if len(args) != 1 || len(a.Repositories) < 2 {
-		return errors.New("usage: push-all FILE (requires at least two repositories)")
-	}
-	return a.pushAll(args[0], os.Getenv("WAL_DISK_FULL") == "1")
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/internal/hostcmd/psql"
 	"github.com/pgrun/pgrun/internal/hostcmd/reindex"
 	"github.com/pgrun/pgrun/modules"
@@ -26,6 +27,8 @@ import (
 
 // Report is the result of a restore test.
 type Report struct {
+	Format release.Format `json:"format"`
+
 	Label   string `json:"label"`
 	Ended   int64  `json:"ended"`
 	Seconds int64  `json:"seconds"` // until the restored server was up

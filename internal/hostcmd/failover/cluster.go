@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/internal/hostcmd/failover/rules"
 	"github.com/pgrun/pgrun/internal/pg/dcsvalue"
 	"github.com/pgrun/pgrun/internal/pg/wal"
@@ -100,7 +101,7 @@ func formatSync(sync rules.Sync) []byte {
 }
 
 // marshal is for this package's records, which JSON can always represent.
-func marshal[T syncValue | rules.Term | release | report | holdPatch](record T) []byte {
+func marshal[T syncValue | rules.Term | handover | report | holdPatch](record T) []byte {
 	text, _ := json.Marshal(record)
 	return text
 }
@@ -170,17 +171,17 @@ func (m *member) appendSync(puts []api.KeyValue, sync rules.Sync) []api.KeyValue
 	return append(puts, api.KeyValue{Key: m.key(syncKey), Value: formatSync(sync)})
 }
 
-// release says why the leader key did not expire. It is written together with that key.
-type release struct {
-	Format int    `json:"format"`
-	From   string `json:"from"`
-	Reason Reason `json:"reason"`
+// handover says why the leader key did not expire. It is written together with that key.
+type handover struct {
+	Format release.Format `json:"format"`
+	From   string         `json:"from"`
+	Reason Reason         `json:"reason"`
 	// IsForced means that the operator accepts a promotion without a proof.
 	IsForced bool `json:"forced,omitempty"`
 }
 
 // release returns how the holder got the leader key, or the zero value if it won an election.
-func (c *cluster) release() (r release) {
+func (c *cluster) release() (r handover) {
 	if kv := c.keys[releaseKey]; kv.Revision == c.tenure() {
 		_ = json.Unmarshal(kv.Value, &r) // it is only an explanation
 	}
@@ -189,12 +190,12 @@ func (c *cluster) release() (r release) {
 
 // handOver puts another member's name into the leader key, on that member's lease. Its Patroni then runs the proof
 // without an election, and a former leader's Patroni demotes its server.
-func (m *member) handOver(ctx context.Context, c *cluster, to string, why release) (isWritten bool, err error) {
+func (m *member) handOver(ctx context.Context, c *cluster, to string, why handover) (isWritten bool, err error) {
 	lease := c.members[to].lease
 	if lease == 0 {
 		return false, fmt.Errorf("%s has no running Patroni", to)
 	}
-	why.Format, why.From = 1, cmp.Or(why.From, c.holder, c.LastLeader())
+	why.From = cmp.Or(why.From, c.holder, c.LastLeader())
 	puts := m.appendSync([]api.KeyValue{
 		{Key: m.key(leaderKey), Value: []byte(to), Lease: lease}, {Key: m.key(releaseKey), Value: marshal(why)},
 	}, c.TrustedSync())

@@ -38,7 +38,7 @@ func TestAHandoverRewritesSyncAndKeepsItsAge(t *testing.T) {
 			f.put(termKey, `{"format":1,"leader":"l"}`)
 		}
 		before := f.read()
-		if isWritten, err := f.member("a").handOver(t.Context(), before, "a", release{Reason: ReasonSilent}); !isWritten {
+		if isWritten, err := f.member("a").handOver(t.Context(), before, "a", handover{Reason: ReasonSilent}); !isWritten {
 			t.Fatal(err)
 		}
 		after := f.read()
@@ -46,7 +46,7 @@ func TestAHandoverRewritesSyncAndKeepsItsAge(t *testing.T) {
 			!reflect.DeepEqual(after.State, before.State) {
 			t.Errorf("before: %+v\nafter: %+v", before, after)
 		}
-		if isWritten, _ := f.member("b").handOver(t.Context(), before, "b", release{}); isWritten {
+		if isWritten, _ := f.member("b").handOver(t.Context(), before, "b", handover{}); isWritten {
 			t.Error("the key was handed over twice")
 		}
 	}

@@ -42,7 +42,7 @@ func (m *member) fence(ctx context.Context, c *cluster) error {
 		errs = append(errs, syscall.Kill(pid, syscall.SIGQUIT))
 	}
 	if c.holder == m.Name {
-		_, err := m.handOver(ctx, c, c.Term.Leader, release{Reason: ReasonSuperseded})
+		_, err := m.handOver(ctx, c, c.Term.Leader, handover{Reason: ReasonSuperseded})
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
@@ -57,9 +57,7 @@ func (m *member) adopt(ctx context.Context, c *cluster) error {
 	if timeline == 0 || c.Term.Supersedes(m.Name, timeline) {
 		return err
 	}
-	term := rules.Term{
-		Format: rules.TermFormat, Leader: m.Name, Ended: timeline - 1, Fenced: timeline - 1, Proved: c.Term.Proved,
-	}
+	term := rules.Term{Leader: m.Name, Ended: timeline - 1, Fenced: timeline - 1, Proved: c.Term.Proved}
 	_, err = m.write(ctx, c, api.KeyValue{Key: m.key(termKey), Value: marshal(term)})
 	return err
 }

@@ -3,6 +3,8 @@ package failover
 import (
 	"context"
 	"encoding/json"
+
+	"github.com/pgrun/pgrun/internal/host/release"
 )
 
 // Reason says why a leader key is released early. It completes "the leader key of db1 was released early: ".
@@ -21,7 +23,8 @@ const (
 // report is what a member's watch tells the others about the holder of the leader key. The watches have no port of
 // their own, and a healthy cluster has no reports.
 type report struct {
-	Tenure int64 `json:"tenure"`
+	Format release.Format `json:"format"`
+	Tenure int64          `json:"tenure"`
 	// Reason is why the holder does not serve: a vote for releasing its key. The holder itself reports a hung disk.
 	Reason Reason `json:"reason,omitempty"`
 	// HasLeft means that the member receives WAL from no other member than the holder.

@@ -250,7 +250,7 @@ func (w *watch) takeKey(ctx context.Context, c *cluster) error {
 	if c.ChooseSuccessor(w.listReplicas(ctx, c, sync.Has)) != w.Name || w.judgeLeader(ctx, c) == "" {
 		return nil
 	}
-	isWritten, err := w.handOver(ctx, c, w.Name, release{Reason: w.vote})
+	isWritten, err := w.handOver(ctx, c, w.Name, handover{Reason: w.vote})
 	if isWritten {
 		w.logf("took the leader key from %s: %s", c.holder, w.vote)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/aws"
 	"github.com/pgrun/pgrun/internal/base/osfile"
+	"github.com/pgrun/pgrun/internal/host/release"
 )
 
 const (
@@ -22,7 +23,8 @@ const (
 
 // cacheFile is the content of the cache.
 type cacheFile struct {
-	Role string
+	Format release.Format `json:"format"`
+	Role   string
 	aws.Temporary
 }
 
@@ -61,7 +63,7 @@ func (p *Proxy) readCache() aws.Temporary {
 }
 
 func (p *Proxy) writeCache(fresh aws.Temporary) {
-	text, _ := json.Marshal(cacheFile{p.Role, fresh}) // strings and a time always marshal
+	text, _ := json.Marshal(cacheFile{Role: p.Role, Temporary: fresh}) // strings and a time always marshal
 	if err := os.WriteFile(p.Cache, text, 0o600); err != nil {
 		fmt.Fprintln(p.Log, "cannot cache the credentials:", err)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
@@ -97,7 +98,8 @@ type Obstacle struct {
 
 // Reply is the outcome of an operation.
 type Reply struct {
-	ID        string // of the request
+	Format    release.Format `json:"format"`
+	ID        string         // of the request
 	Failure   string
 	Obstacles []Obstacle
 	Warnings  []string

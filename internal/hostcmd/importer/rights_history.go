@@ -9,6 +9,7 @@ import (
 	"maps"
 
 	"github.com/pgrun/pgrun/internal/base/quote"
+	"github.com/pgrun/pgrun/internal/host/release"
 )
 
 // factRights has a rightsHistory under the import's ID, in the new cluster's copy of the first database.
@@ -17,6 +18,7 @@ const factRights factKind = "rights"
 // rightsHistory tells what one side has removed from what the other has added. It has the new cluster's names, and
 // only digests of passwords. pgrun 0.6.0 kept none.
 type rightsHistory struct {
+	Format release.Format `json:"format"`
 	// Seen is all that the source has had during the import.
 	Seen rights `json:",omitempty"`
 	// Switched is what the new cluster had when the sides last agreed, from the switchover on.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/duration"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/host/release"
 )
 
 // Blocker is a transaction on the sending side for which the import waits. PostgreSQL creates a logical slot only once
@@ -55,6 +56,7 @@ WHERE coalesce(seconds OPERATOR(pg_catalog.>) 10, true) ORDER BY seconds DESC LI
 
 // Stall is the content of StallFile. It serves a status that has no subscription's login to the source yet.
 type Stall struct {
+	Format  release.Format `json:"format"`
 	Blocker *Blocker
 	Seen    time.Time
 }

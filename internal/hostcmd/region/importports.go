@@ -13,6 +13,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/atomicfile"
 	"github.com/pgrun/pgrun/internal/base/osfile"
+	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
@@ -24,6 +25,12 @@ type ImportFlag struct {
 	IsClosed bool `json:"closed"`
 	// Serial rises with each change, so that a member with an outdated configuration cannot undo one.
 	Serial int64 `json:"serial"`
+}
+
+// savedFlag is the content of ImportPorts.Saved.
+type savedFlag struct {
+	Format release.Format `json:"format"`
+	ImportFlag
 }
 
 // ImportPorts is the JSON file that UpdateImportPorts takes. It is a stored format.
@@ -87,7 +94,7 @@ func (p ImportPorts) followFlag(ctx context.Context, reported *ImportFlag) error
 	if err := p.setPorts(ctx, reported.IsClosed); err != nil { // first, since the disk may be full
 		return err
 	}
-	text, _ := json.Marshal(reported) // it has only a bool and a number
+	text, _ := json.Marshal(savedFlag{ImportFlag: *reported}) // it has only a bool and numbers
 	return atomicfile.Write(p.Saved, text, nil)
 }
 

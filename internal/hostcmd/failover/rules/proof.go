@@ -115,7 +115,7 @@ func (s State) NextTerm(candidate Replica, isProved bool) (Term, Sync) {
 	if s.Term.Leader == candidate.Name && s.Term.Ended == ended { // an earlier attempt got as far as this
 		return s.Term, sync
 	}
-	next := Term{Format: TermFormat, Leader: candidate.Name, Former: s.LastLeader(), Ended: ended}
+	next := Term{Leader: candidate.Name, Former: s.LastLeader(), Ended: ended}
 	next.Fenced = max(ended, s.Term.Fenced)
 	if next.Former == candidate.Name {
 		next.Former = s.Term.Former

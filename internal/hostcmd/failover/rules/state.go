@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 )
 
@@ -27,15 +28,12 @@ func (s Sync) Has(name string) bool {
 // IsAlone reports whether the member with a name is the leader, and has no voter.
 func (s Sync) IsAlone(name string) bool { return s.Leader == name && len(s.Voters) == 0 }
 
-// TermFormat is the format of the Term that this release writes.
-const TermFormat = 1
-
 // Term records the last promotion. It is stored in etcd without a lease. Patroni's /history cannot serve, since a
 // former leader that gets the leader key back overwrites it.
 type Term struct {
-	Format int    `json:"format"`
-	Leader string `json:"leader"`
-	Former string `json:"former,omitempty"`
+	Format release.Format `json:"format"`
+	Leader string         `json:"leader"`
+	Former string         `json:"former,omitempty"`
 	// Ended is the timeline that the promotion ends.
 	Ended int `json:"ended"`
 	// Fenced is the last timeline on which no other member may be a primary. It exceeds Ended if an earlier candidate
