@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pgrun/pgrun/command/internal/archive"
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/roles/preflight"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/report"
@@ -63,7 +64,7 @@ func (p *program) runLogged(c *cli.Context, event string, attempt func(*cli.Cont
 	err = attempt(c, i)
 	failed := root + preflight.FailedAttempt
 	if errors.Is(err, errNothingDue) {
-		if _, err := os.Stat(failed); err != nil { // if the last attempt failed, continue and log the recovery
+		if !osfile.Exists(failed) { // if the last attempt failed, continue and log the recovery
 			return log.Close()
 		}
 		err = nil
@@ -107,7 +108,7 @@ func bootInstance(c *cli.Context, i *instance) error {
 // timer is installed.
 func switchToTimer() error {
 	steps := [][]string{{"enable", "--now", convergeUnit}, {"disable", buildUnit}}
-	if _, err := os.Stat("/etc/systemd/system/" + convergeUnit); err != nil {
+	if !osfile.Exists("/etc/systemd/system/" + convergeUnit) {
 		steps = steps[1:]
 	}
 	for _, step := range steps {

@@ -15,6 +15,8 @@ import (
 	"github.com/pgrun/pgrun/command/internal/archive"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/aws"
+	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/roles/cluster"
@@ -203,11 +205,7 @@ func (i *instance) findSelf(snap snapshot, me aws.Identity) (missing string) {
 
 // warningsOf formats the inventory's warnings, for appending to a message about a missing instance.
 func warningsOf(problems *config.Problems) string {
-	var text strings.Builder
-	for _, warning := range problems.Warnings() {
-		text.WriteString("; " + warning.Message)
-	}
-	return text.String()
+	return lists.Join(problems.Warnings(), "", func(warning config.Problem) string { return "; " + warning.Message })
 }
 
 // inputDigest hashes all inputs of a run except the secrets.
@@ -237,8 +235,7 @@ func (i *instance) isRunDue(snap snapshot) bool {
 
 // isApplied reports whether the last run succeeded with this inventory.
 func (i *instance) isApplied(snap snapshot) bool {
-	last, _ := os.ReadFile(i.record) // an unreadable file counts as different
-	return string(last) == snap.digest
+	return osfile.Text(i.record) == snap.digest // an unreadable file counts as different
 }
 
 // writeMarker writes a marker file in /run. Callers use its modification time as well as its content.

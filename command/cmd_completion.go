@@ -18,6 +18,7 @@ import (
 	"github.com/pgrun/pgrun/command/internal/shell"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/playbookinfo"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
@@ -269,7 +270,7 @@ func fileNames(word string, wanted func(path string) bool) []shell.Choice {
 		if !strings.HasPrefix(path, word) || begun == "" && entry.Name()[0] == '.' {
 			continue
 		}
-		if info, err := os.Stat(path); err == nil && info.IsDir() {
+		if osfile.IsDir(path) {
 			paths = append(paths, path+"/")
 		} else if wanted(path) {
 			paths = append(paths, path)
@@ -329,19 +330,13 @@ func (t completer) completePattern(term string) []shell.Choice {
 }
 
 func hostNames(word string, hosts []*inventory.Host) []shell.Choice {
-	var choices []shell.Choice
-	for _, host := range hosts {
-		choices = append(choices, matchingChoices(word, "host", host.Name)...)
-	}
-	return choices
+	return matchingChoices(word, "host", lists.Map(hosts, func(host *inventory.Host) string { return host.Name })...)
 }
 
 func groupNames(word string, hosts []*inventory.Host) []shell.Choice {
-	var choices []shell.Choice
-	for _, host := range hosts {
-		choices = append(choices, matchingChoices(word, "group", append([]string{"all"}, host.Groups...)...)...)
-	}
-	return choices
+	return lists.FlatMap(hosts, func(host *inventory.Host) []shell.Choice {
+		return matchingChoices(word, "group", append([]string{"all"}, host.Groups...)...)
+	})
 }
 
 func (t completer) clusterNames() []string {

@@ -3,6 +3,8 @@ package command
 import (
 	"fmt"
 	"io"
+	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -161,9 +163,5 @@ func formatPort(port runner.Port) string {
 
 // openTo lists the groups and networks that need access to a port.
 func openTo(port runner.Port) string {
-	from := append([]string(nil), port.Groups...)
-	for _, network := range port.Networks {
-		from = append(from, network.String())
-	}
-	return strings.Join(from, ", ")
+	return strings.Join(slices.Concat(port.Groups, lists.Map(port.Networks, netip.Prefix.String)), ", ")
 }

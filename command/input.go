@@ -101,13 +101,8 @@ func (p *program) refuseUnknownPlaybook(name string) error {
 	if advice := playbookhelp.AdviseForTerm(name); advice != "" {
 		return usagef("there is no pgrun %s: %s", name, advice)
 	}
-	var commands, stems []string
-	for _, cmd := range p.newApp().VisibleCommands() {
-		commands = append(commands, cmd.Name)
-	}
-	for _, builtIn := range playbooks.BuiltIns() {
-		stems = append(stems, strings.TrimSuffix(builtIn, ".yml"))
-	}
+	commands := lists.Map(p.newApp().VisibleCommands(), func(cmd *cli.Command) string { return cmd.Name })
+	stems := lists.Map(playbooks.BuiltIns(), func(builtIn string) string { return strings.TrimSuffix(builtIn, ".yml") })
 	stem := strings.TrimSuffix(name, ".yml")
 	near := config.Nearest(stem, slices.Concat(commands, stems))
 	if slices.Contains(commands, near) && (stem == name || stem == near) { // status.yml means the command too

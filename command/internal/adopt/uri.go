@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/pg/pgclient"
@@ -124,11 +125,8 @@ func (a Address) resolveHosts(ctx context.Context) (all []netip.Addr) {
 }
 
 func (a Address) joinHosts() string {
-	var hosts []string
-	for _, host := range a.source.Hosts {
-		hosts = append(hosts, net.JoinHostPort(host, strconv.Itoa(a.source.Port)))
-	}
-	return strings.Join(hosts, ",")
+	port := strconv.Itoa(a.source.Port)
+	return lists.Join(a.source.Hosts, ",", func(host string) string { return net.JoinHostPort(host, port) })
 }
 
 // formatImportURI returns the value of import.yml's variable "from".

@@ -2,6 +2,7 @@ package statuspage
 
 import (
 	"cmp"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -60,9 +61,7 @@ func (c *Cluster) listNodes() []node {
 	if len(c.listLeaders()) == 0 && len(c.listGroup("postgres")) > 0 && len(c.Skipped) == 0 {
 		nodes = append(nodes, node{tier: tierLeader, name: "No leader", faults: []string{"none has reported"}})
 	}
-	for _, t := range c.ListTimelines() {
-		nodes = append(nodes, c.describeRepository(t))
-	}
+	nodes = append(nodes, lists.Map(c.ListTimelines(), c.describeRepository)...)
 	nodes = append(nodes, c.describePartner()...)
 	slices.SortStableFunc(nodes, func(a, b node) int { return cmp.Compare(a.tier, b.tier) })
 	return nodes
@@ -109,9 +108,7 @@ func labelFault(e runner.Event) string {
 func (c *Cluster) listHeld(p runner.Peer) (addresses []string) {
 	if findRecord[observed.VirtualIP](c, p.Name).Held {
 		for _, claims := range p.Claims {
-			for _, address := range claims.Shared {
-				addresses = append(addresses, address.String())
-			}
+			addresses = append(addresses, lists.Map(claims.Shared, netip.Addr.String)...)
 		}
 	}
 	return addresses

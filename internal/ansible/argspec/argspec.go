@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // Fault is a value that its option does not allow. The message never has the value, which may be a secret.
@@ -169,14 +170,11 @@ func isSame(n, choice *yaml.Node) bool {
 }
 
 // textsOf returns the items of a list, or a single value, as strings.
-func textsOf(n *yaml.Node) (texts []string) {
+func textsOf(n *yaml.Node) []string {
 	if value.IsText(n) {
 		return []string{n.Value}
 	}
-	for _, item := range itemsOf(n) {
-		texts = append(texts, jinja.Str(item))
-	}
-	return texts
+	return lists.Map(itemsOf(n), jinja.Str)
 }
 
 func itemsOf(n *yaml.Node) []*yaml.Node {

@@ -8,8 +8,10 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/ansible/value"
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // Tags and anchors that mark special values, which exist only during evaluation.
@@ -324,9 +326,7 @@ func repr(v *yaml.Node) string {
 		}
 		return "{" + strings.Join(parts, ", ") + "}"
 	case isList(v):
-		for _, item := range v.Content {
-			parts = append(parts, repr(item))
-		}
+		parts = lists.Map(v.Content, repr)
 		if v.Anchor == markTuple {
 			return "(" + strings.Join(parts, ", ") + ifElse(len(parts) == 1, ",)", ")")
 		}

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"slices"
 
+	"gopkg.in/yaml.v3"
+
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
-	"gopkg.in/yaml.v3"
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // Frame is the context that a task inherits from its enclosing play, roles, blocks and includes.
@@ -116,9 +118,7 @@ func (s State) Clone() State {
 func (f Frame) Order(p *Play, s State, layer func(Layer) *yaml.Node) []*yaml.Node {
 	var order []*yaml.Node
 	add := func(layers ...Layer) {
-		for _, id := range layers {
-			order = append(order, layer(id))
-		}
+		order = append(order, lists.Map(layers, layer)...)
 	}
 	add(p.Defaults...)
 	for _, role := range f.Roles {

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // The tags of typed nodes.
@@ -58,11 +60,7 @@ func List(items ...*yaml.Node) *yaml.Node {
 
 // Texts returns a list of string nodes.
 func Texts(texts []string) *yaml.Node {
-	list := List()
-	for _, text := range texts {
-		list.Content = append(list.Content, Text(text))
-	}
-	return list
+	return List(lists.Map(texts, Text)...)
 }
 
 // IsTemplate reports whether a node is a string that Ansible would render.

@@ -40,7 +40,12 @@ func WriteWith(path string, content []byte, finish func(*os.File) error) error {
 	if err != nil {
 		return err
 	}
-	directory, err := os.Open(filepath.Dir(path)) // the new name is in it
+	return SyncDir(filepath.Dir(path))
+}
+
+// SyncDir makes the names in a directory survive a power cut.
+func SyncDir(path string) error {
+	directory, err := os.Open(path)
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // Column is a column of df's output.
@@ -36,11 +38,8 @@ func Of(dir string, columns ...Column) Query { return Query{Columns: columns, Di
 
 // Argv returns the command.
 func (q Query) Argv() []string {
-	names := make([]string, len(q.Columns))
-	for i, c := range q.Columns {
-		names[i] = string(c)
-	}
-	return append([]string{"df", "--block-size=1", "--output=" + strings.Join(names, ",")}, q.Dirs...)
+	names := lists.Join(q.Columns, ",", func(c Column) string { return string(c) })
+	return append([]string{"df", "--block-size=1", "--output=" + names}, q.Dirs...)
 }
 
 // Parse returns one disk for each directory.

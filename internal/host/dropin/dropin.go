@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -129,11 +130,7 @@ func (f family) listFiles(ctx context.Context, r modules.Reader, own string) ([]
 			}
 		}
 	}
-	var files []string
-	for _, name := range slices.Sorted(maps.Keys(byName)) {
-		files = append(files, byName[name])
-	}
-	return files, nil
+	return lists.Map(slices.Sorted(maps.Keys(byName)), func(name string) string { return byName[name] }), nil
 }
 
 func (f family) parseFile(file, text string) []setting {
@@ -175,9 +172,7 @@ func (f family) addConflict(list []Conflict, winner, lost setting) []Conflict {
 		key += fmt.Sprintf(" (%s instead of %s)", cmp.Or(winner.value, "the default"), cmp.Or(lost.value, "the default"))
 	}
 	c := &list[at]
-	if !slices.Contains(c.Keys, key) {
-		c.Keys = append(c.Keys, key)
-	}
+	c.Keys = lists.AppendNew(c.Keys, key)
 	if name := f.findInventoryKey(lost); name != "" && !slices.Contains(c.InventoryKeys, name) {
 		c.InventoryKeys = append(c.InventoryKeys, name)
 	}

@@ -167,10 +167,8 @@ func copyFile(from, to string) error {
 	}
 	defer source.Close()
 	return atomicfile.WriteWith(to, nil, func(target *os.File) error {
-		if _, err := io.Copy(target, source); err != nil {
-			return err
-		}
-		return target.Sync()
+		_, err := io.Copy(target, source)
+		return err
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/gauge"
@@ -177,10 +178,8 @@ func (l *link) compareSchemas(ctx context.Context) error {
 	if l.name == Reverse {
 		sent = local
 	}
-	var order, changes []string // in which the statements can be run
-	for _, e := range sent {
-		order = append(order, words.unquote(e.String()))
-	}
+	var changes []string // in the order in which the statements can be run
+	order := lists.Map(sent, func(e dump.Entry) string { return words.unquote(e.String()) })
 	for _, object := range append(order, slices.Sorted(maps.Keys(differences))...) {
 		text := differences[object]
 		if delete(differences, object); text == "" {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
@@ -67,11 +68,9 @@ func (s Settings) Args() (args []string) {
 
 // Options returns the settings for the --options of pg_ctl and pg_upgrade, which pass them through a shell.
 func (s Settings) Options() string {
-	var options []string
-	for _, name := range slices.Sorted(maps.Keys(s)) {
-		options = append(options, "-c "+name+"="+quoteForShell(s[name]))
-	}
-	return strings.Join(options, " ")
+	return lists.Join(slices.Sorted(maps.Keys(s)), " ", func(name string) string {
+		return "-c " + name + "=" + quoteForShell(s[name])
+	})
 }
 
 func quoteForShell(value string) string {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/base/quote"
 )
@@ -54,12 +55,9 @@ func queryConsole(ctx context.Context, console []string, statement string) (head
 	return header, rows
 }
 
-func listDatabases(ctx context.Context, console []string) (names []string) {
+func listDatabases(ctx context.Context, console []string) []string {
 	_, rows := queryConsole(ctx, console, "SHOW DATABASES")
-	for _, row := range rows {
-		names = append(names, row[0])
-	}
-	return names
+	return lists.Map(rows, func(row []string) string { return row[0] })
 }
 
 // listUnserved returns the databases that may have a cached login failure: they have pools, but no server. A pooler

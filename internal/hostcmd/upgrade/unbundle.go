@@ -14,6 +14,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/pgrun/pgrun/internal/base/atomicfile"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
@@ -51,16 +52,7 @@ func runUnbundle(ctx context.Context, args []string, _ helper.Stdio) (int, error
 	if err := os.Rename(filepath.Join(u.data, pendingControl), filepath.Join(u.data, control)); err != nil {
 		return 1, err
 	}
-	return 0, syncDirectory(filepath.Dir(filepath.Join(u.data, control)))
-}
-
-func syncDirectory(path string) error {
-	directory, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer directory.Close()
-	return directory.Sync()
+	return 0, atomicfile.SyncDir(filepath.Dir(filepath.Join(u.data, control)))
 }
 
 func (u *unbundler) syncDisks(ctx context.Context) error {

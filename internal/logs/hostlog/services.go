@@ -93,13 +93,7 @@ func parsePatroni(e *Entry) string {
 		e.Service, e.Level, e.Text = Postgres, levelOf(e.Message.Severity), line.String()
 		return e.Message.Text
 	}
-	at := patroniLine.FindStringSubmatchIndex(e.Text)
-	if at == nil {
-		return e.Text
-	}
-	text := e.Text
-	e.Level, e.Text = levelOf(text[at[4]:at[5]]), text[at[2]:]
-	return text[at[1]:]
+	return parseLeveled(e, patroniLine)
 }
 
 var pgBouncerLine = regexp.MustCompile(`^\d{4}-\d\d-\d\d [\d:.]+ \S+ \[\d+\] `)
@@ -117,8 +111,11 @@ func parsePgBouncer(e *Entry) string {
 var pgBackRestLine = regexp.MustCompile(
 	`^(?:\d{4}-\d\d-\d\d [\d:.]+ )?(?:P\d+)? *((ERROR|WARN|INFO|DETAIL|DEBUG|TRACE): )`)
 
-func parsePgBackRest(e *Entry) string {
-	at := pgBackRestLine.FindStringSubmatchIndex(e.Text)
+func parsePgBackRest(e *Entry) string { return parseLeveled(e, pgBackRestLine) }
+
+// parseLeveled parses a line by the pattern of its prefix, whose groups are the part to keep, and the level.
+func parseLeveled(e *Entry, prefix *regexp.Regexp) string {
+	at := prefix.FindStringSubmatchIndex(e.Text)
 	if at == nil {
 		return e.Text
 	}

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
@@ -128,20 +129,12 @@ func (x Index) Merge(other Index) Index {
 
 // Text returns the content of IndexFile.
 func (x Index) Text() string {
-	var text strings.Builder
-	for _, p := range x {
-		text.WriteString(p.fields + "Filename: ./" + p.File + "\n\n")
-	}
-	return text.String()
+	return lists.Join(x, "", func(p Package) string { return p.fields + "Filename: ./" + p.File + "\n\n" })
 }
 
 // Sums returns the content of SumsFile.
 func (x Index) Sums() string {
-	var text strings.Builder
-	for _, p := range x {
-		text.WriteString(p.SHA256 + "  " + p.File + "\n")
-	}
-	return text.String()
+	return lists.Join(x, "", func(p Package) string { return p.SHA256 + "  " + p.File + "\n" })
 }
 
 // Size returns the bytes of all files.

@@ -8,6 +8,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
 // certificateError means that the server's certificate is not trusted.
@@ -66,8 +68,6 @@ func verifyHost(certificate *x509.Certificate, host string) error {
 	if slices.Contains(names, host) || named.VerifyHostname(host) == nil {
 		return nil
 	}
-	for _, address := range certificate.IPAddresses {
-		names = append(names, address.String())
-	}
+	names = append(names, lists.Map(certificate.IPAddresses, net.IP.String)...)
 	return fmt.Errorf("the server's certificate is valid for %q, not for %s", names, host)
 }

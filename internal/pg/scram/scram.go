@@ -20,9 +20,7 @@ const scramIterations = 4096
 // reaches the server or its log.
 func NewVerifier(password string) (string, error) {
 	salt := make([]byte, 16)
-	if _, err := rand.Read(salt); err != nil {
-		return "", err
-	}
+	_, _ = rand.Read(salt) // never fails
 	return verifierWith(password, salt, scramIterations)
 }
 

@@ -5,6 +5,7 @@ package local
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -74,10 +75,8 @@ func (a *accounts) lookupUser(name string) (user modules.Account, groups []uint3
 			continue
 		}
 		for _, g := range a.groups {
-			for _, member := range g.Members {
-				if member == name && g.GID != u.GID {
-					groups = append(groups, uint32(g.GID))
-				}
+			if slices.Contains(g.Members, name) && g.GID != u.GID {
+				groups = append(groups, uint32(g.GID))
 			}
 		}
 		return u, groups, nil

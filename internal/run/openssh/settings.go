@@ -111,9 +111,7 @@ func (s *settings) setConnectTimeout(value string) error {
 	if err != nil || seconds < 1 || seconds > 3600 {
 		return fmt.Errorf("ConnectTimeout: %q is not a number of seconds (1 to 3600)", value)
 	}
-	if s.connectTimeout == 0 {
-		s.connectTimeout = time.Duration(seconds) * time.Second
-	}
+	s.connectTimeout = cmp.Or(s.connectTimeout, time.Duration(seconds)*time.Second)
 	return nil
 }
 

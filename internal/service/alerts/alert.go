@@ -6,6 +6,7 @@ package alerts
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -133,9 +134,7 @@ func Text(list []Alert) (string, error) {
 	rules := make([]rule, len(list))
 	for i, a := range list {
 		labels := map[string]string{"severity": a.Severity}
-		for name, value := range a.Labels {
-			labels[name] = value
-		}
+		maps.Copy(labels, a.Labels)
 		rules[i] = rule{a.Name, a.Expression, fmt.Sprintf("%ds", int(a.For.Seconds())), labels,
 			map[string]string{"summary": a.Summary, "description": a.Meaning, "runbook": a.Runbook}}
 	}

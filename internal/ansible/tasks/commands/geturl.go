@@ -3,13 +3,8 @@ package commands
 import (
 	"cmp"
 	"context"
-	"crypto/md5"
-	"crypto/sha1"
-	"crypto/sha256"
-	"crypto/sha512"
 	"errors"
 	"fmt"
-	"hash"
 	"io/fs"
 	"net/url"
 	"path"
@@ -89,10 +84,7 @@ func (m *getURL) Validate() error {
 }
 
 func hexDigest(algorithm string, data []byte) string {
-	h := map[string]func() hash.Hash{
-		"md5": md5.New, "sha1": sha1.New, "sha224": sha256.New224, "sha256": sha256.New,
-		"sha384": sha512.New384, "sha512": sha512.New,
-	}[algorithm]()
+	h := files.NewHash(algorithm)
 	h.Write(data)
 	return fmt.Sprintf("%x", h.Sum(nil))
 }

@@ -149,7 +149,7 @@ func (s fileSearch) addIfMatching(ctx context.Context, entry dirEntry) error {
 	value.Set(keys, "gr_name", value.Text(""))
 	addStatFields(keys, entry.inode)
 	if s.Checksum && entry.inode.Mode.IsRegular() {
-		checksum, err := hexChecksum(s.job.hostContent(ctx, entry.name, entry.inode.Size), newHash(s.Algorithm))
+		checksum, err := hexChecksum(s.job.hostContent(ctx, entry.name, entry.inode.Size), NewHash(s.Algorithm))
 		if err != nil {
 			s.skipPath(entry.name, err)
 			return nil

@@ -58,13 +58,14 @@ func (m *stat) Run(ctx context.Context, c *module.Call) (module.Outcome, error) 
 		if !m.Checksum || !inode.Mode.IsRegular() || !inode.Readable {
 			return nil
 		}
-		checksum, err := hexChecksum(j.hostContent(ctx, name, inode.Size), newHash(m.Algorithm))
+		checksum, err := hexChecksum(j.hostContent(ctx, name, inode.Size), NewHash(m.Algorithm))
 		value.Set(keys, "checksum", value.Text(checksum))
 		return err
 	})
 }
 
-func newHash(algorithm string) hash.Hash {
+// NewHash returns the hash for the name of an algorithm that Ansible's modules accept.
+func NewHash(algorithm string) hash.Hash {
 	return map[string]func() hash.Hash{
 		"md5": md5.New, "sha1": sha1.New, "sha224": sha256.New224, "sha256": sha256.New,
 		"sha384": sha512.New384, "sha512": sha512.New,

@@ -4,11 +4,14 @@ import (
 	"context"
 	"fmt"
 
+	"gopkg.in/yaml.v3"
+
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
-	"gopkg.in/yaml.v3"
+	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/inventory"
 )
 
 // anyHost stands for a delegate_to target whose name is computed at run time. It may be any host of the inventory.
@@ -36,10 +39,7 @@ func (r *taskScan) recordDelegates(f tasks.Frame) {
 func (r *taskScan) checkDelegate(f tasks.Frame, to *yaml.Node) {
 	if !value.IsNull(to) && !variables.IsOmit(to) && to.Value != "" && !tasks.Local(to.Value) &&
 		r.Inventory.Host(to.Value) == nil && !r.uncertain {
-		var known []string
-		for _, h := range r.Inventory.Hosts {
-			known = append(known, h.Name)
-		}
+		known := lists.Map(r.Inventory.Hosts, func(h *inventory.Host) string { return h.Name })
 		r.Library.Problems.Add(r.Library.Files.Pos(f.DelegateTo), "", "delegate_to: the inventory has no host %q%s",
 			to.Value, config.Suggest(to.Value, known))
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/tasks/taskload"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
@@ -52,10 +53,7 @@ func (p *Planner) hostVars(ctx context.Context, play *taskload.Play, words nameS
 	if view, known := p.views[key]; known {
 		return view
 	}
-	var order []*host
-	for _, h := range p.Inventory.Hosts {
-		order = append(order, p.hostFor(h))
-	}
+	order := lists.Map(p.Inventory.Hosts, p.hostFor)
 	// Ansible does not list the implicit localhost, but finds it by its name.
 	for _, name := range asked {
 		if h := p.Inventory.Host(name); h != nil && !slices.Contains(order, p.hostFor(h)) {

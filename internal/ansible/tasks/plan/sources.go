@@ -274,11 +274,7 @@ func (r *taskScan) scanMatchingVars(s *staticScope, pattern string) {
 }
 
 func (r *taskScan) listPossibleLayers(s *staticScope) []*yaml.Node {
-	layers := slices.Clone(s.Layers)
-	for _, id := range r.host.included {
-		layers = append(layers, r.Library.Layer(id))
-	}
-	return layers
+	return slices.Concat(s.Layers, lists.Map(r.host.included, r.Library.Layer))
 }
 
 // scanListedVars records the variables that varnames finds, if the task also reads variables by their names.

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"os/user"
 	"path/filepath"
@@ -233,10 +234,7 @@ func (p *Planner) secretsIn(data *yaml.Node) []string {
 func (w *walker) buildSupplies() *tasks.Supplies {
 	s := w.supplies
 	s.Layers, s.Hidden = map[tasks.Layer]*yaml.Node{}, w.hidden.sorted()
-	ids := append([]tasks.Layer{}, w.host.included...)
-	for _, id := range w.ids {
-		ids = append(ids, id)
-	}
+	ids := slices.AppendSeq(slices.Clone(w.host.included), maps.Values(w.ids))
 	for _, id := range ids {
 		whole := w.host.layerVars(w.Library, id)
 		if whole == nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 )
 
@@ -45,12 +46,7 @@ func (b *Bundle) Check() (digest string, err error) {
 // ListMissing returns the required packages that the bundle does not have.
 func (b *Bundle) ListMissing(needs bundle.Needs) (missing []string) {
 	c, _ := b.load() // Check reports the error
-	for _, spec := range needs.Required {
-		if !c.index.Has(spec) {
-			missing = append(missing, spec)
-		}
-	}
-	return missing
+	return lists.Filter(needs.Required, func(spec string) bool { return !c.index.Has(spec) })
 }
 
 func (b *Bundle) readContents() (contents, error) {

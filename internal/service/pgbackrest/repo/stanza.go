@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -138,11 +139,7 @@ func (b Backup) End() time.Time { return time.Unix(b.Timestamp.Stop, 0) }
 
 // Of returns the state of a repository.
 func (s Stanza) Of(number int) (state State) {
-	for _, known := range s.Repositories {
-		if known.Number == number {
-			return known
-		}
-	}
+	state, _ = lists.Find(s.Repositories, func(known State) bool { return known.Number == number })
 	return state
 }
 
