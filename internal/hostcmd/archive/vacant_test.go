@@ -33,7 +33,7 @@ func TestVacant(t *testing.T) {
 		{"nothing", repoState("1", "missing stanza path"), "", 0},
 		{"its own backups", full, "", 0},
 		{"another cluster's", strings.ReplaceAll(full, archivedSystem, "7612345678901234568"),
-			"restore.yml -e latest=true", taken},
+			"If nobody needs them", taken},
 		{"another password", repoState("99", "[FormatError] key/value found outside of section at line 1: \x01\xff"),
 			"cipher_pass", taken},
 		{"other hosts", repoState("99", "[AccessError] raised from remote-0: access denied"),
