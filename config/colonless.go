@@ -7,7 +7,9 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/pgrun/pgrun/internal/base/inputfile"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 // In a flow mapping, YAML reads a name without a colon as a key with a null value: {search_path: a,b} has the keys
@@ -26,7 +28,7 @@ func (s *source) findColonless(n *yaml.Node, text *cursor) {
 			switch value := n.Content[i+1]; {
 			case lacksColon(child, value, text):
 				s.colonless[child] = before
-			case value.Kind == yaml.ScalarNode && !IsNull(value):
+			case value.Kind == yaml.ScalarNode && !yamlnode.IsNull(value):
 				before = colonless{key: child, cut: value}
 			default:
 				before = colonless{}
@@ -42,7 +44,7 @@ var keyWithColon = regexp.MustCompile(`^(?:"(?:\\.|[^"\\])*"|'(?:''|[^'])*'|[^"'
 // lacksColon reports whether a key has no colon. It also fixes {name:}, where yaml.v3 treats the colon as part of the
 // name.
 func lacksColon(key, value *yaml.Node, text *cursor) bool {
-	if key.Kind != yaml.ScalarNode || value.Value != "" || value.Style != 0 || !IsNull(value) {
+	if key.Kind != yaml.ScalarNode || value.Value != "" || value.Style != 0 || !yamlnode.IsNull(value) {
 		return false
 	}
 	written := text.advanceTo(key)
@@ -63,7 +65,9 @@ type cursor struct {
 	line, column int
 }
 
-func newCursor(text []byte) *cursor { return &cursor{rest: withoutBOM(text), line: 1, column: 1} }
+func newCursor(text []byte) *cursor {
+	return &cursor{rest: inputfile.TrimBOM(text), line: 1, column: 1}
+}
 
 // advanceTo moves to a node and returns the text from there on.
 func (c *cursor) advanceTo(n *yaml.Node) []byte {
@@ -95,7 +99,7 @@ func (f *Files) CheckComma(key *yaml.Node, path string, p *Problems) bool {
 		return false
 	}
 	// The message quotes neither part, because the value may be a secret.
-	p.Add(f.Pos(found.cut), JoinPath(path, found.key.Value),
+	p.Add(f.Pos(found.cut), yamlnode.JoinPath(path, found.key.Value),
 		`in braces a comma ends this value, so the rest is read as a key without a colon: quote the value ("a,b"), `+
 			`or write "name: value" after the comma`)
 	return true
@@ -121,7 +125,7 @@ func (d *decoder) checkMisreadKey(key *yaml.Node, path string) bool {
 // warnColonless warns about a key that may have been meant as a boolean flag: {name: app, superuser}.
 func (d *decoder) warnColonless(key *yaml.Node, path string) {
 	if _, ok := d.files.lookupColonless(key); ok {
-		d.problems.Warn(d.files.Pos(key), JoinPath(path, key.Value),
+		d.problems.Warn(d.files.Pos(key), yamlnode.JoinPath(path, key.Value),
 			"has no colon, so its value is null: add a colon and a value, or write %s: null", clipValue(key.Value))
 	}
 }

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/base/inputfile"
 )
 
 // Command is a program and its arguments, written as a YAML list. The controller runs it on demand.
@@ -91,7 +93,7 @@ func runCommand(ctx context.Context, dir string, argv []string, input []byte, li
 	case errors.As(err, &start): // the caller adds the program's name
 		return "", start.Err
 	case err != nil:
-		return "", Reason(err)
+		return "", inputfile.Reason(err)
 	case stdout.cut:
 		return "", fmt.Errorf("printed more than %d KiB", limit>>10)
 	}

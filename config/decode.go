@@ -14,6 +14,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config/internal/syntax"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 // Decode strictly decodes a node on top of the value that into points to: mappings merge into structs and maps, lists
@@ -57,7 +58,7 @@ type decoder struct {
 }
 
 func (d *decoder) addProblem(n *yaml.Node, path, format string, args ...any) {
-	message := cmp.Or(Unrendered(n), fmt.Sprintf(format, args...))
+	message := cmp.Or(yamlnode.Unrendered(n), fmt.Sprintf(format, args...))
 	d.problems.addProblem(Problem{
 		Pos: d.files.Pos(n), Path: path, Message: message, decoding: true, locked: findLocked(args),
 		absent: findAbsent(args),
@@ -68,7 +69,7 @@ func (d *decoder) decodeValue(n *yaml.Node, out reflect.Value, path string) {
 	if n == nil || d.storeNode(n, out) {
 		return
 	}
-	if IsNull(n) {
+	if yamlnode.IsNull(n) {
 		if hasType[Secret](out) && d.problems.isLost(d.files.Pos(n)) {
 			out.Set(reflect.ValueOf(Secret{unresolved: true}))
 		}
@@ -94,7 +95,7 @@ func (d *decoder) decodeValue(n *yaml.Node, out reflect.Value, path string) {
 // for other types.
 func (d *decoder) decodeSourced(n *yaml.Node, out reflect.Value, path string) bool {
 	switch {
-	case hasType[Secret](out) && Unrendered(n) != "":
+	case hasType[Secret](out) && yamlnode.Unrendered(n) != "":
 		d.files.Pos(n).markSecret()
 		d.addProblem(n, path, notTemplate)
 		out.Set(reflect.ValueOf(Secret{unresolved: true}))
@@ -194,7 +195,7 @@ func (d *decoder) decodeEntry(name, value *yaml.Node, out reflect.Value, path st
 	if existing := out.MapIndex(k); existing.IsValid() {
 		v.Set(existing)
 	}
-	d.decodeValue(value, v, JoinPath(path, name.Value))
+	d.decodeValue(value, v, yamlnode.JoinPath(path, name.Value))
 	out.SetMapIndex(k, v)
 }
 
@@ -206,7 +207,7 @@ func (d *decoder) decodeList(n *yaml.Node, out reflect.Value, path string) {
 	items := reflect.MakeSlice(out.Type(), len(n.Content), len(n.Content))
 	for i, item := range n.Content {
 		at := fmt.Sprintf("%s[%d]", path, i)
-		if IsNull(item) && out.Type().Elem().Kind() != reflect.Interface {
+		if yamlnode.IsNull(item) && out.Type().Elem().Kind() != reflect.Interface {
 			d.addProblem(item, at, "an item of the list is empty")
 			continue
 		}
@@ -241,7 +242,7 @@ func (d *decoder) checkTag(n *yaml.Node, path string) bool {
 
 // isTemplate reports whether a string is an Ansible template. A string tagged !unsafe is not.
 func (d *decoder) isTemplate(n *yaml.Node) bool {
-	return !d.sent && IsTemplate(n)
+	return !d.sent && yamlnode.IsTemplate(n)
 }
 
 // notTemplate is the message for a template in a place where templates are not rendered.
@@ -264,7 +265,7 @@ func (d *decoder) untypedValue(n *yaml.Node, path string) any {
 		d.decodeSecret(n, reflect.ValueOf(&secret).Elem(), path)
 		return secret
 	}
-	if IsNull(n) || !d.checkTag(n, path) {
+	if yamlnode.IsNull(n) || !d.checkTag(n, path) {
 		return nil
 	}
 	switch n.Kind {
@@ -272,7 +273,7 @@ func (d *decoder) untypedValue(n *yaml.Node, path string) any {
 		mapping := make(map[string]any, len(n.Content)/2)
 		for i := 0; i+1 < len(n.Content); i += 2 {
 			if key := n.Content[i]; !d.checkMisreadKey(key, path) {
-				mapping[key.Value] = d.untypedValue(n.Content[i+1], JoinPath(path, key.Value))
+				mapping[key.Value] = d.untypedValue(n.Content[i+1], yamlnode.JoinPath(path, key.Value))
 			}
 		}
 		return mapping

@@ -5,7 +5,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pgrun/pgrun/config/internal/syntax"
+	"github.com/pgrun/pgrun/internal/base/quote"
+	"github.com/pgrun/pgrun/internal/base/redact"
+	"github.com/pgrun/pgrun/internal/base/textpos"
 )
 
 // Pos is a position in a file. Lines and columns start at 1. A Pos without a line refers to the whole file. The zero
@@ -65,7 +67,7 @@ func (p Problem) Text() string {
 		return text
 	}
 	line, column = cropLine(line, column)
-	line = strings.ReplaceAll(Printable(line), "\t", " ")
+	line = strings.ReplaceAll(quote.Printable(line), "\t", " ")
 	number := fmt.Sprintf("%5d", p.Pos.Line)
 	text += fmt.Sprintf("\n%s | %s", number, line)
 	if column > 0 {
@@ -87,10 +89,10 @@ func (p Pos) sourceExcerpt() (line string, column int, ok bool) {
 	if p.secret {
 		from = append(from, p.Column)
 	}
-	if p.source.continuesSecret(p.Line) {
-		from = append(from, syntax.Indent(line)+1)
+	if redact.ContinuesSecret(p.source.lineText, p.Line) {
+		from = append(from, textpos.Indent(line)+1)
 	}
-	shown, column := redactLine(line, p.Column, from)
+	shown, column := redact.Line(line, p.Column, from)
 	if p.Column == 0 {
 		column = 0
 	}

@@ -5,20 +5,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync"
-	"syscall"
-	"time"
 
 	"gopkg.in/yaml.v3"
-)
 
-// maxFile is the size limit of a YAML file. Even inventories with thousands of hosts are smaller.
-const maxFile = 4 << 20
+	"github.com/pgrun/pgrun/internal/base/inputfile"
+	"github.com/pgrun/pgrun/internal/base/spelling"
+)
 
 // Files records which file each node came from, and caches resolved secrets. The zero value is ready to use and safe
 // for concurrent use.
@@ -133,23 +129,13 @@ func (f *Files) setPos(n *yaml.Node, s *source, line, column int) {
 	n.Line, n.Column, f.nodes[n] = line, column, s
 }
 
-// ReadFile reads a text file and strips any byte order mark. The size limit is the same as for YAML files. Errors do
-// not include the path.
-func ReadFile(path string) ([]byte, error) {
-	text, err := readFile(path, maxFile)
-	if wide := wideEncoding(text); wide != "" {
-		return nil, fmt.Errorf("is %s: save it as UTF-8", wide)
-	}
-	return withoutBOM(text), err
-}
-
 func (f *Files) readInput(path string, p *Problems) ([]byte, bool) {
 	f.mu.Lock()
 	f.opened = append(f.opened, path)
 	f.mu.Unlock()
-	text, err := readFile(path, maxFile)
+	text, err := inputfile.Read(path, inputfile.MaxSize)
 	switch {
-	case errors.Is(err, errLarge):
+	case errors.Is(err, inputfile.ErrLarge):
 		p.Add(Pos{File: path}, "", "%v: split it into a directory of smaller files", err)
 	case err != nil:
 		p.Add(Pos{File: path}, "", "%v%s", err, suggestSibling(path))
@@ -167,62 +153,10 @@ func suggestSibling(path string) string {
 	for _, entry := range entries {
 		names = append(names, entry.Name())
 	}
-	if near := Nearest(filepath.Base(path), names); near != "" {
+	if near := spelling.Nearest(filepath.Base(path), names); near != "" {
 		return fmt.Sprintf(" (did you mean %s?)", filepath.Join(filepath.Dir(path), near))
 	}
 	return ""
-}
-
-var errLarge = errors.New("which is pgrun's size limit for this file")
-
-// readFile reads a file of at most limit bytes. Its errors do not include the path.
-func readFile(path string, limit int64) ([]byte, error) {
-	// Without O_NONBLOCK, opening a pipe with no writer would block.
-	file, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
-	if err != nil {
-		return nil, Reason(err)
-	}
-	defer file.Close()
-	if err := checkReadable(file); err != nil {
-		return nil, err
-	}
-	text, err := io.ReadAll(io.LimitReader(file, limit+1))
-	if err != nil {
-		return nil, Reason(err)
-	}
-	if int64(len(text)) > limit {
-		return nil, fmt.Errorf("is larger than %d KiB, %w", limit>>10, errLarge)
-	}
-	return text, nil
-}
-
-// checkReadable rejects files that are not regular, except the pipe of a shell's <(command). Reading that pipe has the
-// same timeout as a command.
-func checkReadable(file *os.File) error {
-	info, err := file.Stat()
-	switch {
-	case err != nil:
-		return Reason(err)
-	case info.IsDir():
-		return errors.New("is a directory, not a file")
-	case info.Mode().IsRegular():
-		return nil
-	case info.Mode()&os.ModeNamedPipe != 0 && filepath.Dir(file.Name()) == "/dev/fd":
-		return file.SetReadDeadline(time.Now().Add(commandTimeout))
-	}
-	return errors.New("is not a regular file")
-}
-
-// Reason strips the path from an error of package os.
-func Reason(err error) error {
-	var at *fs.PathError
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return errors.New("there is no such file")
-	case errors.As(err, &at):
-		return at.Err
-	}
-	return err
 }
 
 // Placer records the position of a node that was built from a non-YAML text, and returns the node.
@@ -231,7 +165,7 @@ type Placer func(n *yaml.Node, line, column int) *yaml.Node
 // LoadText reads a file that is not YAML. On failure it returns a nil Placer and adds the reason to p.
 func (f *Files) LoadText(path string, p *Problems) (string, Placer) {
 	text, ok := f.readInput(path, p)
-	s := &source{name: path, text: withoutBOM(text), problems: p}
+	s := &source{name: path, text: inputfile.TrimBOM(text), problems: p}
 	if !ok || !f.decryptSource(s, p) || !s.checkEncoding(p) {
 		return "", nil
 	}

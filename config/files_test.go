@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/inputfile"
 )
 
 // A pipe that nobody writes to is refused, and not waited for.
@@ -44,7 +45,7 @@ func TestProcessSubstitutionIsRead(t *testing.T) {
 		defer writer.Close()
 		_, _ = writer.WriteString("a: 1\n")
 	}()
-	text, err := config.ReadFile(fmt.Sprintf("/dev/fd/%d", reader.Fd()))
+	text, err := inputfile.ReadText(fmt.Sprintf("/dev/fd/%d", reader.Fd()))
 	if err != nil || string(text) != "a: 1\n" {
 		t.Errorf("%q, %v", text, err)
 	}

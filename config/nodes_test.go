@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 func TestMerge(t *testing.T) {
@@ -21,7 +22,7 @@ func TestMerge(t *testing.T) {
 		under := files.Parse("u.yml", []byte(c.under), &problems)
 		over := files.Parse("o.yml", []byte(c.over), &problems)
 		var got, want any
-		config.Decode(&files, config.Merger{}.Merge(under, over), &got, "", &problems)
+		config.Decode(&files, yamlnode.Merger{}.Merge(under, over), &got, "", &problems)
 		config.Decode(&files, files.Parse("w.yml", []byte(c.want), &problems), &want, "", &problems)
 		if err := problems.Err(); err != nil {
 			t.Fatal(err)
@@ -37,7 +38,7 @@ func TestPositionsSurviveMerging(t *testing.T) {
 	var problems config.Problems
 	under := files.Parse("group_vars/all.yml", []byte("patroni:\n  ttl: 30\n  more: {x: 1}\n"), &problems)
 	over := files.Parse("host_vars/db1.yml", []byte("\npatroni:\n  loop_wait: 10\n  more:\n    y: 2\n"), &problems)
-	merged := config.Merger{}.Merge(under, over)
+	merged := yamlnode.Merger{}.Merge(under, over)
 	for path, want := range map[string]string{
 		"patroni.ttl":        "group_vars/all.yml:2:8",
 		"patroni.loop_wait":  "host_vars/db1.yml:3:14",
@@ -46,7 +47,7 @@ func TestPositionsSurviveMerging(t *testing.T) {
 		"patroni.missing.z":  "group_vars/all.yml:2:3",
 		"patroni.more[0].zz": "group_vars/all.yml:3:10",
 	} {
-		if got := files.Pos(config.Find(merged, path)).String(); got != want {
+		if got := files.Pos(yamlnode.Find(merged, path)).String(); got != want {
 			t.Errorf("%s is at %s, want %s", path, got, want)
 		}
 	}
@@ -58,10 +59,10 @@ func TestMergerRemembers(t *testing.T) {
 	var problems config.Problems
 	group := files.Parse("group.yml", []byte("patroni: {ttl: 30}"), &problems)
 	extra := files.Parse("extra.yml", []byte("patroni: {loop_wait: 10}"), &problems)
-	merger := config.Merger{}
-	_, first := config.Get(merger.Merge(group, extra), "patroni")
+	merger := yamlnode.Merger{}
+	_, first := yamlnode.Get(merger.Merge(group, extra), "patroni")
 	db1 := files.Parse("db1.yml", []byte("address: 10.0.0.11"), &problems)
-	if _, second := config.Get(merger.Merge(merger.Merge(group, db1), extra), "patroni"); first != second {
+	if _, second := yamlnode.Get(merger.Merge(merger.Merge(group, db1), extra), "patroni"); first != second {
 		t.Error("the same section was merged twice")
 	}
 }
@@ -71,7 +72,7 @@ func TestFindLongestKey(t *testing.T) {
 	var problems config.Problems
 	n := files.Parse("f.yml", []byte("parameters:\n  pg_stat: 1\n  pg_stat.max: 2\n  list: [{a.b: 3}]\n"), &problems)
 	for path, want := range map[string]string{"parameters.pg_stat.max": "2", "parameters.pg_stat": "1", "parameters.list[0].a.b": "3"} {
-		if got := config.Find(n, path).Value; got != want {
+		if got := yamlnode.Find(n, path).Value; got != want {
 			t.Errorf("%s is %s, want %s", path, got, want)
 		}
 	}

@@ -9,6 +9,9 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config/internal/syntax"
+	"github.com/pgrun/pgrun/internal/base/redact"
+	"github.com/pgrun/pgrun/internal/base/textpos"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 // maxAliased limits how many nodes aliases may add to a file. Without a limit, 100 kB of text could expand to any size.
@@ -29,7 +32,7 @@ func (f *Files) parseSource(s *source, p *Problems) *yaml.Node {
 		s.reportSyntaxError(err, p)
 		return nil
 	}
-	if root == nil || IsNull(root) {
+	if root == nil || yamlnode.IsNull(root) {
 		if s.emptyHint == "" {
 			return &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map", Line: 1, Column: 1}
 		}
@@ -145,7 +148,7 @@ func (w *walk) registerNode(n *yaml.Node, depth int) {
 	}
 	if n.Kind == yaml.MappingNode {
 		// In a play, a second "hosts" or "roles" is most often a forgotten dash.
-		if isPlay, _ := Get(n, "hosts"); w.source.lastKeyWins && (depth != 1 || isPlay == nil) {
+		if isPlay, _ := yamlnode.Get(n, "hosts"); w.source.lastKeyWins && (depth != 1 || isPlay == nil) {
 			w.dropRepeatedKeys(n)
 		}
 		w.checkKeys(n)
@@ -201,7 +204,7 @@ func (w *walk) checkKeys(n *yaml.Node) {
 // mappingAsKey returns the message for a mapping used as a key, with the likely fix.
 func (w *walk) mappingAsKey(key *yaml.Node) string {
 	line, _ := w.source.lineText(key.Line)
-	if at := byteOffset(line, key.Column); at > 0 && strings.HasPrefix(line[at-1:], "{{") {
+	if at := textpos.ByteOffset(line, key.Column); at > 0 && strings.HasPrefix(line[at-1:], "{{") {
 		return syntax.BareTemplate
 	}
 	return "a mapping cannot be a key: write quotes around a key that begins with {"
@@ -255,7 +258,7 @@ func (w *walk) checkTag(n *yaml.Node) {
 		return
 	}
 	pos := w.source.posOf(n)
-	pos.secret = SoundsSecret(n.Tag)
+	pos.secret = redact.SoundsSecret(n.Tag)
 	w.problems.Add(pos, "", syntax.UnknownTag)
 	w.problems.markLost(pos, "")
 	n.Kind, n.Tag, n.Value, n.Content, n.Style = yaml.ScalarNode, "!!null", "", nil, 0

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
 // Problem is an error or a warning about the input, with its position.
@@ -33,7 +35,7 @@ func (p Problem) String() string {
 	if p.Path != "" {
 		parts = slices.Insert(parts, 0, p.Path)
 	}
-	if pos := Printable(p.Pos.String()); pos != "" {
+	if pos := quote.Printable(p.Pos.String()); pos != "" {
 		parts = slices.Insert(parts, 0, pos)
 	}
 	return strings.Join(parts, ": ")
@@ -84,8 +86,8 @@ func (p *Problems) Warn(pos Pos, path, format string, args ...any) {
 func (p *Problems) addProblem(problem Problem) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	problem.Message = Printable(problem.Pos.hideVaultValues(problem.Message))
-	problem.Path = Printable(problem.Pos.hideVaultValues(problem.Path))
+	problem.Message = quote.Printable(problem.Pos.hideVaultValues(problem.Message))
+	problem.Path = quote.Printable(problem.Pos.hideVaultValues(problem.Path))
 	k, at := problem.dedupKey(), problem.Pos.location()
 	if p.seen[k] || !problem.decoding && p.isConsequence(at, problem.Path) {
 		return
@@ -189,16 +191,6 @@ func (p *Problems) sortedProblems(warnings bool) []Problem {
 			cmp.Compare(a.Pos.Column, b.Pos.Column))
 	})
 	return dedupVaultProblems(list)
-}
-
-// Printable replaces the characters that could confuse a terminal.
-func Printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if r < ' ' && r != '\n' && r != '\t' || r >= 0x7f && r < 0xa0 {
-			return '?'
-		}
-		return r
-	}, text)
 }
 
 // Missing adds a problem about a missing value. The problem is suppressed if another problem, such as a mistyped key,

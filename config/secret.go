@@ -8,26 +8,24 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/pgrun/pgrun/internal/base/inputfile"
+	"github.com/pgrun/pgrun/internal/base/redact"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
-
-const hidden = "***"
-
-// Shortest is the minimum length of a role's secret, in bytes. A shorter one cannot be masked reliably, because it also
-// occurs in other words.
-const Shortest = 8
 
 // Short returns an error message, including how to fix it, if the secret is too short. It returns "" if the secret is
 // long enough, not set, or not resolved.
 func (s Secret) Short() string {
-	if n := len(s.Reveal()); n > 0 && n < Shortest {
-		return fmt.Sprintf("has %d bytes and needs at least %d: a shorter one is easily guessed, and cannot be kept out of logs; make one with `openssl rand -base64 24`", n, Shortest)
+	if n := len(s.Reveal()); n > 0 && n < redact.MinSecret {
+		return fmt.Sprintf("has %d bytes and needs at least %d: a shorter one is easily guessed, and "+
+			"cannot be kept out of logs; make one with `openssl rand -base64 24`", n, redact.MinSecret)
 	}
 	return ""
 }
 
-// PlainSecret is the warning for a secret written inline.
-const PlainSecret = "a secret in plain text: take it from !env NAME, !file path or !command [argv]"
+// plainSecretWarning is the warning for a secret written inline.
+const plainSecretWarning = "a secret in plain text: take it from !env NAME, !file path or !command [argv]"
 
 const sourceSyntax = "!env NAME, !file path, !command [argv], !ssm NAME or !secretsmanager NAME"
 
@@ -58,19 +56,19 @@ func (s Secret) Reveal() string {
 // IsSet reports whether the secret has a non-empty value, or a source such as !env that is not fetched yet.
 func (s Secret) IsSet() bool { return s.unresolved || s.value != nil && *s.value != "" }
 
-func (s Secret) String() string { return hidden }
+func (s Secret) String() string { return redact.Hidden }
 
 // GoString hides the value from %#v.
-func (s Secret) GoString() string { return hidden }
+func (s Secret) GoString() string { return redact.Hidden }
 
 // Format hides the value from every format verb.
-func (s Secret) Format(f fmt.State, _ rune) { fmt.Fprint(f, hidden) }
+func (s Secret) Format(f fmt.State, _ rune) { fmt.Fprint(f, redact.Hidden) }
 
 // MarshalText hides the value from JSON and other encoders.
-func (s Secret) MarshalText() ([]byte, error) { return []byte(hidden), nil }
+func (s Secret) MarshalText() ([]byte, error) { return []byte(redact.Hidden), nil }
 
 // MarshalYAML hides the value.
-func (s Secret) MarshalYAML() (any, error) { return hidden, nil }
+func (s Secret) MarshalYAML() (any, error) { return redact.Hidden, nil }
 
 // tagSecret marks a value fetched by Resolve. It is not allowed in files.
 const tagSecret = "!secret"
@@ -86,7 +84,8 @@ var envName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 // isSource reports whether a node names the source of a secret.
 func isSource(n *yaml.Node) bool {
 	switch n.ShortTag() {
-	case "!env", "!file", "!command", TagSSM, TagSecretsManager, "!vault", "!vault-encrypted", tagDerived:
+	case "!env", "!file", "!command", yamlnode.TagSSM, yamlnode.TagSecretsManager, "!vault", "!vault-encrypted",
+		tagDerived:
 		return true
 	}
 	return false
@@ -123,7 +122,7 @@ func (d *decoder) decodeSecret(n *yaml.Node, out reflect.Value, path string) {
 		pos.markSecret()
 		out.Set(reflect.ValueOf(NewSecret(n.Value)))
 		if n.Value != "" && !pos.isVaulted() {
-			d.problems.addProblem(Problem{Pos: pos, Path: path, Message: PlainSecret, Warning: true, plain: true})
+			d.problems.addProblem(Problem{Pos: pos, Path: path, Message: plainSecretWarning, Warning: true, plain: true})
 		}
 		return
 	}
@@ -159,7 +158,7 @@ func sourceFault(n *yaml.Node) string {
 		return "!file takes a path: !file secrets/replication"
 	case tag == "!command":
 		return commandFault(n)
-	case IsVault(n):
+	case yamlnode.IsVault(n):
 		return vaultFault(n)
 	}
 	return storedFault(n)
@@ -170,7 +169,7 @@ func commandFault(n *yaml.Node) string {
 		return "!command takes a list of arguments, not a single string: !command [pass, show, db/replication]"
 	}
 	for _, argument := range n.Content {
-		if argument.Kind != yaml.ScalarNode || IsNull(argument) || !isPlainTag(argument) {
+		if argument.Kind != yaml.ScalarNode || yamlnode.IsNull(argument) || !isPlainTag(argument) {
 			return "each argument of !command must be a string"
 		}
 	}
@@ -180,7 +179,7 @@ func commandFault(n *yaml.Node) string {
 // cleanSecret strips what editors and programs add around a secret, such as a final newline, and rejects empty or
 // binary values. pos is the position of the secret's source.
 func cleanSecret(pos Pos, what, value string) (string, error) {
-	if wide := wideEncoding([]byte(value)); wide != "" {
+	if wide := inputfile.WideEncoding([]byte(value)); wide != "" {
 		return "", fmt.Errorf("%s is %s: save it as UTF-8", what, wide)
 	}
 	value, remarks := trimSecret(strings.TrimSuffix(strings.TrimSuffix(value, "\n"), "\r"))
@@ -202,7 +201,7 @@ func cleanSecret(pos Pos, what, value string) (string, error) {
 // other programs may read differently.
 func trimSecret(value string) (secret string, remarks []string) {
 	// Leading and trailing spaces cause a warning but are kept: they may be part of a password in use.
-	value, marked := strings.CutPrefix(value, bom)
+	value, marked := strings.CutPrefix(value, inputfile.BOM)
 	if marked {
 		remarks = append(remarks, "begins with a byte order mark, which pgrun leaves out: save it as UTF-8 without BOM")
 	}

@@ -11,7 +11,9 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/pgrun/pgrun/internal/base/inputfile"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 const maxSecret = 64 << 10
@@ -75,8 +77,8 @@ func (f *Files) fetchSource(ctx context.Context, n *yaml.Node) (string, error) {
 	case tagDerived:
 		return f.fetchDerived(ctx, n)
 	case "!file":
-		return f.fetchFile(pos, Absolute(dir, n.Value))
-	case TagSSM, TagSecretsManager:
+		return f.fetchFile(pos, inputfile.Absolute(dir, n.Value))
+	case yamlnode.TagSSM, yamlnode.TagSecretsManager:
 		return f.fetchStored(ctx, n)
 	case "!command":
 		value, err := Command{argv: argvOf(n), dir: dir}.Output(ctx, nil)
@@ -97,32 +99,15 @@ func argvOf(n *yaml.Node) []string {
 	return argv
 }
 
-// Absolute resolves a path against dir, or against the user's home directory if it starts with ~/.
-func Absolute(dir, path string) string {
-	if rest, ok := strings.CutPrefix(path, "~/"); ok {
-		if home, err := os.UserHomeDir(); err == nil {
-			return filepath.Join(home, rest)
-		}
-	}
-	if filepath.IsAbs(path) {
-		return path
-	}
-	return filepath.Join(dir, path)
-}
-
-// The tags for secrets in an AWS secret store.
-const (
-	TagSSM            = "!ssm"
-	TagSecretsManager = "!secretsmanager"
-)
-
 // Stores fetches the value for a tag such as !ssm and a name. Its errors include the name.
 type Stores func(ctx context.Context, tag, name string) (string, error)
 
 // UseStores sets the function that resolves !ssm and !secretsmanager. Call it before decoding anything.
 func (f *Files) UseStores(stores Stores) { f.stores = stores }
 
-func isStored(n *yaml.Node) bool { return n.ShortTag() == TagSSM || n.ShortTag() == TagSecretsManager }
+func isStored(n *yaml.Node) bool {
+	return n.ShortTag() == yamlnode.TagSSM || n.ShortTag() == yamlnode.TagSecretsManager
+}
 
 var (
 	parameterName = regexp.MustCompile(`^(arn:[a-z-]+:ssm:[a-z0-9-]+:\d{12}:parameter/)?[\w./-]+(:[\w.-]+)?$`)
@@ -133,9 +118,9 @@ var (
 // case the user wrote the secret there by mistake.
 func storedFault(n *yaml.Node) string {
 	switch {
-	case n.ShortTag() == TagSSM && !parameterName.MatchString(n.Value):
+	case n.ShortTag() == yamlnode.TagSSM && !parameterName.MatchString(n.Value):
 		return "!ssm takes the name or the ARN of a parameter in Parameter Store: !ssm /pgrun/orders/replication"
-	case n.ShortTag() == TagSecretsManager && !secretName.MatchString(n.Value):
+	case n.ShortTag() == yamlnode.TagSecretsManager && !secretName.MatchString(n.Value):
 		return "!secretsmanager takes the name or the ARN of a secret, optionally followed by #key to select a value in " +
 			"its JSON: !secretsmanager orders/app#password"
 	}
@@ -170,7 +155,7 @@ func SameSecret(stored string, secret Secret) bool {
 }
 
 func secretFile(pos Pos, path string) (string, error) {
-	text, err := readFile(path, maxSecret)
+	text, err := inputfile.Read(path, maxSecret)
 	if err != nil {
 		return "", fmt.Errorf("the file %s: %w", path, err)
 	}

@@ -13,8 +13,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/config"
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/redact"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 func equal(a, b any) bool { return reflect.DeepEqual(a, b) }
@@ -63,7 +66,7 @@ func TestResolve(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if at := files.Pos(config.Find(resolved, "b")).String(); !strings.HasSuffix(at, "db.yml:2:4") {
+		if at := files.Pos(yamlnode.Find(resolved, "b")).String(); !strings.HasSuffix(at, "db.yml:2:4") {
 			t.Errorf("b is at %s", at)
 		}
 		if text, err = config.Encode(resolved); err != nil {
@@ -148,7 +151,7 @@ func TestSecretsInPlainTexts(t *testing.T) {
 
 func TestMasker(t *testing.T) {
 	const secret = `p'a"s\s $word/`
-	var m config.Masker
+	var m redact.Masker
 	m.Add(secret, "abc", "first line\nsecond line", "overlap", "lapping")
 	inJSON, _ := json.Marshal(secret)
 	for _, c := range []struct{ text, want string }{
@@ -204,7 +207,7 @@ func FuzzEncode(f *testing.F) {
 // The masker knows how encoders escape unprintable characters.
 func TestMaskerKnowsHowWritersEscape(t *testing.T) {
 	for _, secret := range []string{"emoji\U0001F600word", "line\u2028ending", "next\u0085line", "bom\ufeffx", "umlaut-\u00e4\u00f6", "tab\tand\"quote'", "bell\a\x1b", "a: b #c", "plain-and-long"} {
-		var m config.Masker
+		var m redact.Masker
 		m.Add(secret)
 		text, err := yaml.Marshal(map[string]map[string]string{"restapi": {"password": secret}})
 		if err != nil {

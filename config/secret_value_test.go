@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 // secretIn returns the secret of a file with a content, and the warnings.
@@ -18,7 +19,7 @@ func secretIn(t *testing.T, content string) (secret string, warnings []config.Pr
 	if err != nil {
 		return "", nil, err
 	}
-	return config.Find(resolved, "password").Value, problems.Warnings(), nil
+	return yamlnode.Find(resolved, "password").Value, problems.Warnings(), nil
 }
 
 func TestSecretFilesAsEditorsSaveThem(t *testing.T) {

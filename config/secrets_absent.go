@@ -9,6 +9,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/pgrun/pgrun/internal/base/inputfile"
+	"github.com/pgrun/pgrun/internal/base/quote"
 )
 
 const absentText = `the secrets in %[1]s/ are missing
@@ -22,7 +25,7 @@ If no copy is left, or the cluster is not built yet, see docs/security.md#missin
 type absentError struct{ path string }
 
 func (e *absentError) Error() string {
-	return fmt.Sprintf("the file %s: %v", e.path, Reason(fs.ErrNotExist))
+	return fmt.Sprintf("the file %s: %v", e.path, inputfile.Reason(fs.ErrNotExist))
 }
 
 // findSecretsDir returns the nearest directory named secrets above a file, or "".
@@ -82,7 +85,7 @@ func describeAbsent(problems []Problem) (texts []string, others []Problem) {
 		if len(files) == 1 {
 			noun = "the file "
 		}
-		texts = append(texts, Printable(fmt.Sprintf(absentText, dir, noun+strings.Join(files, ", "))))
+		texts = append(texts, quote.Printable(fmt.Sprintf(absentText, dir, noun+strings.Join(files, ", "))))
 	}
 	return texts, others
 }

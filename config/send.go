@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 // Resolve returns a copy of a node in which secret sources such as !env and !file are replaced by their values, tagged
@@ -89,7 +91,7 @@ func (f *Files) resolveNode(n *yaml.Node, path string, resolve resolver, p *Prob
 		case i%2 == 0:
 			continue
 		default:
-			at = JoinPath(path, n.Content[i-1].Value)
+			at = yamlnode.JoinPath(path, n.Content[i-1].Value)
 		}
 		made := f.resolveNode(child, at, resolve, p)
 		if made == child {

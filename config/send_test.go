@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 // A section that is null, as "os:" with nothing below it, has its defaults on the
@@ -11,7 +12,7 @@ import (
 func TestANullSectionIsSent(t *testing.T) {
 	var files config.Files
 	var problems config.Problems
-	_, section := config.Get(files.Parse("f.yml", []byte("role:\n"), &problems), "role")
+	_, section := yamlnode.Get(files.Parse("f.yml", []byte("role:\n"), &problems), "role")
 	text, err := config.Encode(section)
 	if err != nil {
 		t.Fatal(err)

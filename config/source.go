@@ -8,6 +8,8 @@ import (
 	"unicode/utf8"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/base/inputfile"
 )
 
 // source is a file that was read, or a named in-memory text.
@@ -61,7 +63,7 @@ func (s *source) hasYAMLName() bool {
 // checkEncoding reports whether the text is UTF-8 without NUL bytes, and adds a problem if it is not.
 func (s *source) checkEncoding(p *Problems) bool {
 	text := s.text
-	if wide := wideEncoding(text); wide != "" {
+	if wide := inputfile.WideEncoding(text); wide != "" {
 		p.Add(Pos{File: s.name}, "", "is %s: save it as UTF-8", wide)
 		return false
 	}
@@ -106,26 +108,4 @@ func (s *source) lineText(n int) (string, bool) {
 
 func (s *source) posOf(n *yaml.Node) Pos {
 	return Pos{File: s.name, Line: n.Line, Column: n.Column, source: s}
-}
-
-// bom is the byte order mark that Windows programs write at the start of UTF-8 files.
-const bom = "\ufeff"
-
-func withoutBOM(text []byte) []byte { return bytes.TrimPrefix(text, []byte(bom)) }
-
-// wideEncoding returns "UTF-16" or "UTF-32" if the text has that encoding, and "" otherwise. Without a byte order mark,
-// it assumes that the first two characters are ASCII.
-func wideEncoding(text []byte) string {
-	begins := func(mark string) bool { return bytes.HasPrefix(text, []byte(mark)) }
-	ascii := func(character, zero byte) bool { return zero == 0 && character >= '\t' && character <= '~' }
-	switch {
-	case begins("\xff\xfe\x00\x00"), begins("\x00\x00\xfe\xff"):
-		return "UTF-32"
-	case begins("\xff\xfe"), begins("\xfe\xff"):
-		return "UTF-16"
-	case len(text) < 4:
-	case ascii(text[0], text[1]) && ascii(text[2], text[3]), ascii(text[1], text[0]) && ascii(text[3], text[2]):
-		return "UTF-16"
-	}
-	return ""
 }

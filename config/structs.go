@@ -11,7 +11,10 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/pgrun/pgrun/internal/base/redact"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/spelling"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 // plainName matches a string that could be a name.
@@ -34,7 +37,7 @@ func (d *decoder) decodeStruct(n *yaml.Node, out reflect.Value, path string) {
 			d.warnColonless(name, path)
 			d.reportExcluded(n, i, known.rivals[name.Value], path)
 			if field := out.FieldByIndex(index); !decodeNormalized(known.kinds[name.Value], value, field) {
-				d.decodeValue(value, field, JoinPath(path, name.Value))
+				d.decodeValue(value, field, yamlnode.JoinPath(path, name.Value))
 			}
 			continue
 		}
@@ -49,11 +52,11 @@ func (d *decoder) decodeStruct(n *yaml.Node, out reflect.Value, path string) {
 // reportExcluded reports a key that is set together with its rival. The struct cannot show that if the rival has a
 // default.
 func (d *decoder) reportExcluded(n *yaml.Node, at int, rival, path string) {
-	if rival == "" || IsNull(n.Content[at+1]) {
+	if rival == "" || yamlnode.IsNull(n.Content[at+1]) {
 		return
 	}
-	if key, value := Get(n, rival); key != nil && !IsNull(value) {
-		d.addProblem(n.Content[at], JoinPath(path, n.Content[at].Value),
+	if key, value := yamlnode.Get(n, rival); key != nil && !yamlnode.IsNull(value) {
+		d.addProblem(n.Content[at], yamlnode.JoinPath(path, n.Content[at].Value),
 			"cannot be combined with %s (%s): remove one of them, or set it to null here", rival, d.files.Pos(key))
 	}
 }
@@ -69,22 +72,23 @@ func (d *decoder) reportUnknownKey(n *yaml.Node, at int, out reflect.Value, path
 		return
 	}
 	key, value, colon := strings.Cut(name.Value, ":")
-	near := cmp.Or(known.other[name.Value], Nearest(name.Value, known.names), expandAbbreviation(name.Value, known.names))
+	near := cmp.Or(known.other[name.Value], spelling.Nearest(name.Value, known.names),
+		spelling.ExpandAbbreviation(name.Value, known.names))
 	pos := d.files.Pos(name)
 	switch {
-	case colon && IsNull(n.Content[at+1]) && slices.Contains(known.names, key):
-		if SoundsSecret(key) {
+	case colon && yamlnode.IsNull(n.Content[at+1]) && slices.Contains(known.names, key):
+		if redact.SoundsSecret(key) {
 			value, pos.secret = "...", true
 		}
 		d.problems.Add(pos, path, "a space is missing after the colon: write %s: %s", key, clipValue(value))
-		d.problems.Explain(JoinPath(path, key))
+		d.problems.Explain(yamlnode.JoinPath(path, key))
 	case near != "":
 		d.problems.Add(pos, path, "unknown key %q (did you mean %q?)", clipValue(name.Value), near)
-		d.problems.Explain(JoinPath(path, near))
+		d.problems.Explain(yamlnode.JoinPath(path, near))
 	case d.files.CheckComma(name, path, d.problems):
 		d.problems.Explain(path)
 	default:
-		d.problems.Add(pos, path, "unknown key %q%s", clipValue(name.Value), cmp.Or(DidYouMean("", known.names),
+		d.problems.Add(pos, path, "unknown key %q%s", clipValue(name.Value), cmp.Or(spelling.DidYouMean("", known.names),
 			docsHint(path)))
 		d.problems.Explain(path)
 	}
@@ -92,7 +96,7 @@ func (d *decoder) reportUnknownKey(n *yaml.Node, at int, out reflect.Value, path
 
 // isRestOfSecret reports whether a key is really the part of an unquoted secret after a comma.
 func (d *decoder) isRestOfSecret(n *yaml.Node, at int, out reflect.Value) bool {
-	if at < 2 || !IsNull(n.Content[at+1]) || n.Content[at-1].Line != n.Content[at].Line {
+	if at < 2 || !yamlnode.IsNull(n.Content[at+1]) || n.Content[at-1].Line != n.Content[at].Line {
 		return false
 	}
 	index, ok := d.fieldsOf(out.Type()).index[n.Content[at-2].Value]

@@ -8,6 +8,9 @@ import (
 	"strings"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/base/inputfile"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 // Text is a non-secret string that may come from a file (!file path) or a store (!ssm NAME). It is for generated
@@ -20,7 +23,7 @@ func (d *decoder) decodeText(n *yaml.Node, out reflect.Value, path string) {
 	switch {
 	case n.ShortTag() == tagSecret && n.Kind == yaml.ScalarNode: // already resolved to the file's content
 		out.SetString(n.Value)
-	case n.ShortTag() != "!file" && !isStored(n) && !IsVault(n):
+	case n.ShortTag() != "!file" && !isStored(n) && !yamlnode.IsVault(n):
 		if d.checkTag(n, path) {
 			d.decodeScalar(n, out, path)
 		}
@@ -36,8 +39,8 @@ func (d *decoder) decodeText(n *yaml.Node, out reflect.Value, path string) {
 
 // isPublic reports whether a file contains only certificates, which anyone may read.
 func isPublic(path string) bool {
-	text, err := readFile(path, maxSecret)
-	text = withoutBOM(text)
+	text, err := inputfile.Read(path, maxSecret)
+	text = inputfile.TrimBOM(text)
 	return err == nil && strings.HasPrefix(string(text), "-----BEGIN CERTIFICATE-----") && !strings.Contains(string(text), "PRIVATE KEY")
 }
 

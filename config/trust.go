@@ -11,7 +11,9 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config/internal/trust"
+	"github.com/pgrun/pgrun/internal/base/inputfile"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/shellwords"
 )
 
 // Trust defines whose files pgrun may use. This matters because an inventory can name commands that run as the user,
@@ -58,7 +60,7 @@ func (f *Files) CheckTrust(t Trust, named func(path string) bool, p *Problems) {
 		if fault := t.faultOfSource(n, filepath.Dir(pos.File)); fault != "" && !named(pos.File) {
 			p.Add(pos, "", "%s", fault)
 		}
-		path := Absolute(filepath.Dir(pos.File), n.Value)
+		path := inputfile.Absolute(filepath.Dir(pos.File), n.Value)
 		if n.ShortTag() == "!file" && trust.ReadableByAll(path) && !isPublic(path) && !isEncrypted(path) {
 			p.Warn(pos, "", "everybody on this machine can read the secret in %s: chmod 600 %s", path, path)
 		}
@@ -102,7 +104,7 @@ func (t Trust) faultOfSource(n *yaml.Node, dir string) string {
 	fault := ""
 	switch n.ShortTag() {
 	case "!file":
-		if fault = t.Fault(Absolute(dir, n.Value)); fault != "" {
+		if fault = t.Fault(inputfile.Absolute(dir, n.Value)); fault != "" {
 			fault = "the secret in " + n.Value + " is not used: " + fault
 		}
 	case "!command":
@@ -118,7 +120,7 @@ func (t Trust) faultOfCommand(argv []string, dir string) string {
 		return fault
 	}
 	for _, argument := range argv[1:] {
-		path := Absolute(dir, argument)
+		path := inputfile.Absolute(dir, argument)
 		info, err := os.Stat(path)
 		if err != nil || !info.IsDir() && !info.Mode().IsRegular() { // everybody can write to /dev/null
 			continue
@@ -135,7 +137,7 @@ func (t Trust) faultOfCommand(argv []string, dir string) string {
 func (t Trust) faultOfProgram(name, dir string) string {
 	fault := ""
 	if strings.ContainsRune(name, filepath.Separator) {
-		fault = t.Fault(Absolute(dir, name))
+		fault = t.Fault(inputfile.Absolute(dir, name))
 	} else if found, err := exec.LookPath(name); err == nil {
 		fault = t.policy().FaultOfFile(found)
 	}
@@ -155,9 +157,9 @@ func (f *Files) FaultOfSSHOptions(n *yaml.Node, options []string) string {
 		if found == nil || f.distrust == nil {
 			continue
 		}
-		argv, _ := Words(found[1]) // the shell will reject a line that cannot be split
-		if len(argv) == 1 {        // the whole command may be in quotes
-			argv, _ = Words(argv[0])
+		argv, _ := shellwords.Split(found[1]) // the shell will reject a line that cannot be split
+		if len(argv) == 1 {                   // the whole command may be in quotes
+			argv, _ = shellwords.Split(argv[0])
 		}
 		for i, word := range argv {
 			if i > 0 || strings.Contains(word, "/") {

@@ -13,6 +13,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 func (d *decoder) decodeScalar(n *yaml.Node, out reflect.Value, path string) {
@@ -238,7 +239,7 @@ func (d *decoder) decodeUnmarshaler(n *yaml.Node, out reflect.Value, path string
 	}
 	err := unmarshalText(out, n.Value)
 	if err == nil {
-		if why := Unrendered(n); why != "" {
+		if why := yamlnode.Unrendered(n); why != "" {
 			d.addProblem(n, path, "%s", why)
 		}
 		return

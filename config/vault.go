@@ -13,7 +13,10 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/internal/ansible/vault"
+	"github.com/pgrun/pgrun/internal/base/inputfile"
+	"github.com/pgrun/pgrun/internal/base/redact"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 const maxPlain = 512 << 20
@@ -50,7 +53,7 @@ func (f *Files) ReadPlain(path string) (content []byte, vaulted bool, err error)
 	if _, err := os.Stat(path); err != nil {
 		return nil, false, err // callers look for fs.ErrNotExist
 	}
-	if content, err = readFile(path, maxPlain); err != nil {
+	if content, err = inputfile.Read(path, maxPlain); err != nil {
 		return nil, false, fmt.Errorf("%s: %w", path, err)
 	}
 	if !vault.IsEncrypted(content) {
@@ -66,11 +69,6 @@ func (f *Files) ReadPlain(path string) (content []byte, vaulted bool, err error)
 func (f *Files) Vaulted(n *yaml.Node) bool { return f.Pos(n).isVaulted() }
 
 func (p Pos) isVaulted() bool { return p.source != nil && p.source.vaulted }
-
-// IsVault reports whether a node is a !vault value.
-func IsVault(n *yaml.Node) bool {
-	return n.ShortTag() == "!vault" || n.ShortTag() == "!vault-encrypted"
-}
 
 func vaultFault(n *yaml.Node) string {
 	if vault.IsEncrypted([]byte(strings.TrimSpace(n.Value))) {
@@ -138,7 +136,7 @@ func isEncrypted(path string) bool {
 	if info, _ := os.Stat(path); info == nil || !info.Mode().IsRegular() {
 		return false
 	}
-	text, _ := readFile(path, maxFile) // the error is reported when the secret is read
+	text, _ := inputfile.Read(path, inputfile.MaxSize) // the error is reported when the secret is read
 	return vault.IsEncrypted(text)
 }
 
@@ -154,8 +152,8 @@ func dedupVaultProblems(list []Problem) []Problem {
 
 // Concealed returns a copy of a node for display, with *** for each value from an encrypted file.
 func (f *Files) Concealed(n *yaml.Node) *yaml.Node {
-	if n.Kind == yaml.ScalarNode && !IsNull(n) && f.Vaulted(n) {
-		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: hidden}
+	if n.Kind == yaml.ScalarNode && !yamlnode.IsNull(n) && f.Vaulted(n) {
+		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: redact.Hidden}
 	}
 	made := *n
 	made.Content = slices.Clone(n.Content)
@@ -203,7 +201,7 @@ func (p Pos) hideVaultValues(message string) string {
 	}
 	var values []string
 	for _, value := range p.source.private {
-		if value.line == p.Line || len(value.text) >= Shortest {
+		if value.line == p.Line || len(value.text) >= redact.MinSecret {
 			values = append(values, value.text, clipValue(value.text))
 		}
 	}
@@ -211,7 +209,7 @@ func (p Pos) hideVaultValues(message string) string {
 		part, _ := strconv.Unquote(quoted) // on error, the loop below still hides the whole value
 		part = strings.TrimSuffix(part, "…")
 		if part != "" && slices.ContainsFunc(values, func(value string) bool { return strings.Contains(value, part) }) {
-			return `"` + hidden + `"`
+			return `"` + redact.Hidden + `"`
 		}
 		return quoted
 	})
@@ -221,8 +219,8 @@ func (p Pos) hideVaultValues(message string) string {
 			continue
 		}
 		message = hideWord(message, value)
-		if len(value) >= Shortest {
-			message = strings.ReplaceAll(message, value, hidden)
+		if len(value) >= redact.MinSecret {
+			message = strings.ReplaceAll(message, value, redact.Hidden)
 		}
 	}
 	return message
@@ -241,7 +239,7 @@ func hideWord(message, value string) string {
 		if value == "" || endsInWord.MatchString(parts[i]) || beginsInWord.MatchString(after) {
 			hid += value + after
 		} else {
-			hid += hidden + after
+			hid += redact.Hidden + after
 		}
 	}
 	return hid

@@ -9,9 +9,11 @@ import (
 	"strings"
 	"testing"
 
+	"gopkg.in/yaml.v3"
+
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/vault"
-	"gopkg.in/yaml.v3"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 func encryptText(t *testing.T, plain string) []byte {
@@ -41,7 +43,7 @@ func TestVaultValuesAreExact(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, got := config.Get(n, "a"); got.Value != plain {
+		if _, got := yamlnode.Get(n, "a"); got.Value != plain {
 			t.Errorf("%q became %q", plain, got.Value)
 		}
 	}
@@ -86,7 +88,7 @@ func TestNoProblemShowsDecryptedText(t *testing.T) {
 
 func TestASecretInAnEncryptedFile(t *testing.T) {
 	files, problems := filesWith("right"), &config.Problems{}
-	_, n := config.Get(files.Parse("f.yml", encryptText(t, "a: hunter2hunter2"), problems), "a")
+	_, n := yamlnode.Get(files.Parse("f.yml", encryptText(t, "a: hunter2hunter2"), problems), "a")
 	var secret config.Secret
 	config.Decode(files, n, &secret, "a", problems)
 	if secret.Reveal() != "hunter2hunter2" || len(problems.Warnings()) > 0 {

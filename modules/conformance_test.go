@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/host/readonly"
 	"github.com/pgrun/pgrun/internal/run/moduletest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
@@ -185,7 +186,7 @@ func TestReadOnly(t *testing.T) {
 		"sshd -T": true, "sshd -D": false, "sshd": false,
 		"timedatectl show": true, "timedatectl set-ntp true": false, "sh -c true": false, "rm -rf /": false, "": false,
 	} {
-		err := modules.ReadOnly(modules.Command{Argv: strings.Fields(line)})
+		err := readonly.CheckCommand(modules.Command{Argv: strings.Fields(line)})
 		if (err == nil) != allowed {
 			t.Errorf("%s: %v", line, err)
 		}

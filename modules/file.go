@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
@@ -127,22 +128,6 @@ func (m File) toContent() Content {
 	return Content{Path: m.Path, Data: []byte(m.Content), Attributes: m.Attributes, Validate: m.Validate, ValidateUser: m.ValidateUser}
 }
 
-// Bits returns the Unix permission bits of a mode: 0o2750 is setgid and 0750. It accepts setuid, setgid and sticky both
-// as Go's flags and as Unix bits.
-func Bits(mode fs.FileMode) uint32 {
-	bits := uint32(mode.Perm()) | uint32(mode)&0o7000
-	if mode&fs.ModeSetuid != 0 {
-		bits |= 0o4000
-	}
-	if mode&fs.ModeSetgid != 0 {
-		bits |= 0o2000
-	}
-	if mode&fs.ModeSticky != 0 {
-		bits |= 0o1000
-	}
-	return bits
-}
-
 // Root returns the attributes of a file that belongs to root.
 func Root(mode fs.FileMode) Attributes { return Attributes{Owner: "root", Group: "root", Mode: mode} }
 
@@ -155,7 +140,7 @@ func (a Attributes) listDrift(stat *Stat) []string {
 	if !matchesAccount(a.Group, stat.Group, stat.GID) {
 		list = append(list, fmt.Sprintf("group is %s, not %s", stat.Group, a.Group))
 	}
-	if have, want := Bits(stat.Mode), Bits(a.Mode); want != 0 && have != want {
+	if have, want := linux.ModeBits(stat.Mode), linux.ModeBits(a.Mode); want != 0 && have != want {
 		list = append(list, fmt.Sprintf("mode is %04o, not %04o", have, want))
 	}
 	return list

@@ -18,12 +18,12 @@ type Reader interface {
 	// ReadDir returns the sorted names in a directory.
 	ReadDir(ctx context.Context, path string) ([]string, error)
 
-	// Query runs a read-only command (see ReadOnly) and refuses any other. A non-zero exit code is returned as an
-	// *ExitError.
+	// Query runs a read-only command and refuses any other; internal/host/readonly lists them. A non-zero exit code is
+	// returned as an *ExitError.
 	Query(ctx context.Context, c Command) (*Result, error)
 
-	// Get sends a GET, HEAD, OPTIONS or read-only POST request (see ReadOnlyRequest) and refuses any other. Every HTTP
-	// status is returned as a Response, not as an error.
+	// Get sends a GET, HEAD, OPTIONS or read-only POST request and refuses any other. Every HTTP status is returned as
+	// a Response, not as an error.
 	Get(ctx context.Context, r Request) (*Response, error)
 
 	// Unit describes a systemd unit. A unit that systemd does not know has
@@ -113,8 +113,8 @@ type Command struct {
 	// Fixed marks a command whose output changes only when the host is changed, such as a version query. Query may return
 	// a cached result until the next Exec.
 	Fixed bool
-	// Recall allows Query to return a cached result of the same command, if that result is from the current round (see
-	// WithRound) and at most a second old.
+	// Recall allows Query to return a cached result of the same command, if that result is at most a second old, and the
+	// host has neither changed anything nor waited since.
 	Recall bool
 	// Verbatim marks a command supplied by the operator. Env is then its entire environment, including the PATH used to
 	// find the program. Output is not truncated, but more than 16 MiB on a stream is an error.
@@ -148,7 +148,7 @@ type Request struct {
 	Insecure bool          // accept any server certificate, if TLS is not set
 	Silence  time.Duration // idle timeout of the connection; 0 means only Deadline applies
 	MaxBody  int64         // a longer body is an error; 0 truncates at 1 MiB
-	// Recall allows Get to return a recent cached response for the same URL from the current round (see WithRound).
+	// Recall allows Get to return a cached response for the same URL, as Command.Recall does.
 	Recall bool
 }
 

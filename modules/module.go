@@ -59,12 +59,6 @@ func (e *ExitError) Error() string {
 	return text
 }
 
-// LastLines returns the last count lines of a string.
-func LastLines(text string, count int) string {
-	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
-	return strings.Join(lines[max(0, len(lines)-count):], "\n")
-}
-
 // Hint adds advice to an error, as advice.Problem.Hint does. It returns nil if err is nil. See advice.Format.
 func Hint(err error, format string, args ...any) error {
 	if err == nil {
@@ -116,3 +110,13 @@ func Always(name string, change Change) Func {
 		return &fresh, nil
 	}}
 }
+
+// Foreseen is the predicted effect of a change, as a Reader would see it.
+type Foreseen struct {
+	Files   map[string]Content // by path
+	Gone    []string           // files that are removed
+	Answers map[string][]byte  // responses to GET, by URL
+}
+
+// writeEffect returns the predicted effect of writing a file.
+func writeEffect(c Content) Foreseen { return Foreseen{Files: map[string]Content{c.Path: c}} }

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/neterr"
+	"github.com/pgrun/pgrun/internal/host/checkmode"
 	"github.com/pgrun/pgrun/internal/run/moduletest"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -20,7 +22,7 @@ func TestServiceSeesPredictedFiles(t *testing.T) {
 	if err := moduletest.Apply(t, h, etcdService()); err != nil {
 		t.Fatal(err)
 	}
-	p := modules.NewPreview(h)
+	p := checkmode.NewPreview(h)
 	for _, m := range []modules.Module{
 		modules.File{Path: "/etc/etcd/etcd.conf", Content: "conf 2"}, modules.File{Path: "/etc/etcd/cert.pem", Content: "cert 1"},
 	} {
@@ -41,7 +43,7 @@ func TestServiceSeesPredictedFiles(t *testing.T) {
 
 func TestPreviewOfADirectory(t *testing.T) {
 	h := etcdHost()
-	p := modules.NewPreview(h)
+	p := checkmode.NewPreview(h)
 	p.Foresee(modules.Foreseen{
 		Files: map[string]modules.Content{"/etc/etcd/more.conf": {Path: "/etc/etcd/more.conf", Data: []byte("more"), Attributes: modules.Attributes{Mode: 0o600}}},
 		Gone:  []string{"/etc/etcd/cert.pem"},
@@ -68,9 +70,9 @@ func TestPreviewDoesNotRepeatTimedOutRequests(t *testing.T) {
 		if r.URL == "http://db1/refused" {
 			return nil, errors.New("connection refused")
 		}
-		return nil, fmt.Errorf("GET %s: %w", r.URL, &modules.NoAnswerError{Within: 4 * time.Second})
+		return nil, fmt.Errorf("GET %s: %w", r.URL, &neterr.NoAnswerError{Within: 4 * time.Second})
 	})
-	p := modules.NewPreview(h)
+	p := checkmode.NewPreview(h)
 	ask := func(url string) {
 		t.Helper()
 		for range 2 {

@@ -9,14 +9,15 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/pg/pgoptions"
 )
 
 // Script is SQL for psql, run as a system user over the local socket. Values
 // are psql variables (`:'name'` in the text), so they never become part of the SQL.
 //
 // The owner of a database may be hostile: they can create functions and operators in it and change the settings of new
-// sessions. Each session therefore overrides those settings (see SessionOptions), and Text must qualify every function,
-// operator and type with pg_catalog. A local session of postgres fires no event trigger if Major is 17 or later.
+// sessions. Each session therefore overrides those settings, and Text must qualify every function, operator and type
+// with pg_catalog. A local session of postgres fires no event trigger if Major is 17 or later.
 type Script struct {
 	Bin      string // path of psql; "" is psql on the PATH
 	Socket   string // socket directory; "" is /var/run/postgresql
@@ -37,9 +38,9 @@ func (s Script) Command() Command {
 	user := cmp.Or(s.User, "postgres")
 	argv := []string{cmp.Or(s.Bin, "psql"), "-X", "-q", "-A", "-t", "-w", "-v", "ON_ERROR_STOP=1"}
 	database := formatConninfo(cmp.Or(s.Database, "postgres"))
-	options := SessionOptions(s.Major)
+	options := pgoptions.ForSession(s.Major)
 	if user == "postgres" {
-		options = SuperuserSessionOptions(s.Major)
+		options = pgoptions.ForSuperuser(s.Major)
 	}
 	env := []string{"PGCLIENTENCODING=UTF8", "PGOPTIONS=" + options}
 	if s.Remote != "" {
@@ -62,60 +63,6 @@ func (s Script) Command() Command {
 	}
 }
 
-// pinnedSettings returns the settings of a script's session. They override any that the database owner set with ALTER
-// DATABASE or ALTER ROLE. The list depends on the major version, because a server rejects a session with an unknown
-// setting.
-func pinnedSettings(major int) []string {
-	list := []string{
-		SafeSearchPath,                   // otherwise the owner's functions and operators could be called
-		"role=none",                      // the role that logged in
-		"local_preload_libraries=",       // otherwise the owner could choose what is loaded
-		"standard_conforming_strings=on", // no escapes in literals
-		"statement_timeout=0",            // the command has a deadline
-		"idle_in_transaction_session_timeout=0",
-		"idle_session_timeout=0",
-		"lock_timeout=30s", // another session may hold a lock forever
-		`default_transaction_isolation=read\ committed`,
-		"default_transaction_deferrable=off", // would wait for other transactions
-		sessionWrites,
-	}
-	if major >= 17 {
-		list = append(list, "transaction_timeout=0")
-	}
-	return list
-}
-
-// SafeSearchPath is the search_path setting that hides all objects created by a database owner.
-const SafeSearchPath = "search_path=pg_catalog"
-
-// Settings that make a session read-write or read-only.
-const (
-	sessionWrites = "default_transaction_read_only=off"
-	sessionReads  = "default_transaction_read_only=on"
-)
-
-// SessionOptions returns the value of PGOPTIONS for a session in a database whose owner may be hostile. major is the
-// server's version, or 0 if unknown. Further arguments, such as "lock_timeout=2s", add or override settings.
-func SessionOptions(major int, others ...string) string {
-	list := pinnedSettings(major)
-	for _, other := range others {
-		name, _, _ := strings.Cut(other, "=")
-		list = append(slices.DeleteFunc(list, func(pin string) bool { return strings.HasPrefix(pin, name+"=") }), other)
-	}
-	return "-c " + strings.Join(list, " -c ")
-}
-
-// SuperuserSessionOptions is like SessionOptions, and also turns event triggers off from PostgreSQL 17 on: a login
-// trigger may write to a foreign server, or fail in a read-only session. It lifts temp_file_limit, which must not end
-// a reindex or an upgrade. The server rejects these options from any role but a superuser.
-func SuperuserSessionOptions(major int, others ...string) string {
-	others = append([]string{"temp_file_limit=-1"}, others...)
-	if major >= 17 {
-		others = append([]string{"event_triggers=off"}, others...)
-	}
-	return SessionOptions(major, others...)
-}
-
 // IsScript reports whether Script.Command built the command. If so, a Reader must run c.ReadOnlySession() instead of c.
 func (c Command) IsScript() bool { return c.script }
 
@@ -125,7 +72,7 @@ func (c Command) ReadOnlySession() Command {
 	c.Env = slices.Clone(c.Env)
 	for i, v := range c.Env {
 		if strings.HasPrefix(v, "PGOPTIONS=") {
-			c.Env[i] = strings.Replace(v, sessionWrites, sessionReads, 1)
+			c.Env[i] = pgoptions.MakeReadOnly(v)
 		}
 	}
 	return c

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/host/readonly"
+	"github.com/pgrun/pgrun/internal/pg/pgoptions"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -43,11 +45,11 @@ func TestScriptCommand(t *testing.T) {
 	if got := strings.Join(c.Argv, " "); got != want || c.User != "postgres" {
 		t.Errorf("%s as %s", got, c.User)
 	}
-	if err := modules.ReadOnly(c); err != nil {
+	if err := readonly.CheckCommand(c); err != nil {
 		t.Error(err)
 	}
 	c.Argv[0] = "sh"
-	if err := modules.ReadOnly(c); err == nil {
+	if err := readonly.CheckCommand(c); err == nil {
 		t.Error("any command is read-only once it was a script")
 	}
 }
@@ -115,7 +117,7 @@ func TestSuperuserScriptFiresNoEventTrigger(t *testing.T) {
 }
 
 func TestSessionOptionsAcceptOverrides(t *testing.T) {
-	got := modules.SessionOptions(17, "lock_timeout=2s", "session_replication_role=replica")
+	got := pgoptions.ForSession(17, "lock_timeout=2s", "session_replication_role=replica")
 	for _, setting := range []string{
 		"-c search_path=pg_catalog ", "-c role=none ", "-c transaction_timeout=0",
 		"-c lock_timeout=", "-c lock_timeout=2s", "-c session_replication_role=replica",

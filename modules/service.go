@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/internal/gauge"
 )
 
@@ -99,9 +100,9 @@ func (m Service) labelJobs(jobs []unitJob) Label {
 		}
 	}
 	if len(verbs) == 0 {
-		return VerbReload.Of("the unit files of " + UnitName(m.Name))
+		return VerbReload.Of("the unit files of " + linux.UnitName(m.Name))
 	}
-	return Verb(strings.Join(verbs, " and ")).Of(UnitName(m.Name)).Because(describeStale(jobs[len(jobs)-1].stale))
+	return Verb(strings.Join(verbs, " and ")).Of(linux.UnitName(m.Name)).Because(describeStale(jobs[len(jobs)-1].stale))
 }
 
 func describeStale(paths []string) string {
@@ -268,7 +269,7 @@ func (m Service) superviseJob(ctx context.Context, h Host, verb string) error {
 	job := func() error {
 		bounded, cancel := gauge.WithTimeout(ctx, m.jobTimeout(), nil)
 		defer cancel()
-		return h.Job(bounded, UnitName(m.Name), verb)
+		return h.Job(bounded, linux.UnitName(m.Name), verb)
 	}
 	if m.Supervise == nil || !slices.Contains([]string{"start", "restart", "reload"}, verb) {
 		return job()
@@ -334,7 +335,7 @@ func (m Restart) Check(ctx context.Context, r Reader) (*Change, error) {
 	}
 	return &Change{
 		Summary:  why,
-		Label:    VerbRestart.Of(UnitName(m.Name)).Because(m.Why),
+		Label:    VerbRestart.Of(linux.UnitName(m.Name)).Because(m.Why),
 		Deadline: m.jobTimeout() + 30*time.Second,
 		Apply:    func(ctx context.Context, h Host) error { return m.runJobs(ctx, h, jobs) },
 	}, nil
@@ -343,7 +344,7 @@ func (m Restart) Check(ctx context.Context, r Reader) (*Change, error) {
 // reportForeignDropIns reports drop-ins that can override pgrun's own drop-ins. It skips the service.d directory, which
 // applies to every service on the machine.
 func (m Service) reportForeignDropIns(unit *Unit) {
-	dir := UnitName(m.Name) + ".d"
+	dir := linux.UnitName(m.Name) + ".d"
 	own := func(place string) bool { return path.Base(path.Dir(place)) == dir }
 	if m.Foreign == nil || !slices.ContainsFunc(m.Restart, own) {
 		return
@@ -356,15 +357,4 @@ func (m Service) reportForeignDropIns(unit *Unit) {
 			m.Foreign(place)
 		}
 	}
-}
-
-// UnitName adds .service to a name without a unit type.
-func UnitName(name string) string {
-	kinds := []string{
-		".service", ".socket", ".timer", ".mount", ".automount", ".target", ".path", ".slice", ".scope", ".swap", ".device",
-	}
-	if slices.Contains(kinds, path.Ext(name)) {
-		return name
-	}
-	return name + ".service"
 }

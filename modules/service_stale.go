@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pgrun/pgrun/internal/base/linux"
 )
 
 // Stale returns the files whose current version the running unit has not read. A file in m.Restart is stale if it
@@ -170,7 +172,7 @@ type unitRecord struct {
 	Changed map[string]int64 `json:"changed,omitempty"`
 }
 
-func (m Service) recordPath() string { return "/run/pgrun/units/" + UnitName(m.Name) + ".json" }
+func (m Service) recordPath() string { return "/run/pgrun/units/" + linux.UnitName(m.Name) + ".json" }
 
 // readRecord returns the record of the files that the unit has read. If the record is missing or damaged, readRecord
 // returns an empty one, and staleness is then judged by file timestamps.

@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"path"
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
@@ -95,7 +95,7 @@ func (m Sysctl) configFile() File {
 func (m Sysctl) liveDrift(ctx context.Context, r Reader) (map[string]string, error) {
 	drift := map[string]string{}
 	for key, wanted := range m.Values {
-		text, err := r.ReadFile(ctx, SysctlPath(key), 0)
+		text, err := r.ReadFile(ctx, linux.SysctlPath(key), 0)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {
 			return nil, err
 		}
@@ -111,15 +111,6 @@ func normalizeSpaces(value string) string { return strings.Join(strings.Fields(v
 
 func joinKeys(drift map[string]string) string {
 	return strings.Join(slices.Sorted(maps.Keys(drift)), ", ")
-}
-
-// SysctlPath returns a key's path below /proc/sys. As in sysctl.d(5), the first . or /
-// in a key is its separator.
-func SysctlPath(key string) string {
-	if i := strings.IndexAny(key, "./"); i >= 0 && key[i] == '.' {
-		key = strings.NewReplacer(".", "/", "/", ".").Replace(key)
-	}
-	return path.Join("/proc/sys", key)
 }
 
 // refusalsPath returns the file that lists the keys this kernel refused, so that they are not retried in every run. A

@@ -40,7 +40,7 @@ func (m Template) Check(ctx context.Context, r Reader) (*Change, error) {
 // Render executes a text/template with [Functions]. The name identifies the template in errors. Render fails if the
 // template uses a key that data lacks, prints null without a default, or prints a secret without `reveal`.
 func Render(name, text string, data any) (string, error) {
-	t, err := template.New(name).Option("missingkey=error").Funcs(Functions()).Parse(text)
+	t, err := template.New(name).Option("missingkey=error").Funcs(templateFunctions()).Parse(text)
 	if err != nil {
 		return "", err
 	}
@@ -60,9 +60,9 @@ func Render(name, text string, data any) (string, error) {
 	return out.String(), nil
 }
 
-// Functions returns the template functions: `reveal` and sprig's pure functions, which give the same result on every
-// machine and in every run.
-func Functions() template.FuncMap {
+// templateFunctions returns the template functions: `reveal` and sprig's pure functions, which give the same result on
+// every machine and in every run.
+func templateFunctions() template.FuncMap {
 	funcs := sprig.HermeticTxtFuncMap()
 	for _, name := range []string{
 		// depend on the clock or the time zone

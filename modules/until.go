@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/rounds"
 	"github.com/pgrun/pgrun/internal/gauge"
 )
 
@@ -145,7 +146,7 @@ func (m Until) poll(ctx context.Context, r Reader, missing string) error {
 
 // Pause sleeps between two polls. If the context ends first, it returns the context's cause.
 func Pause(ctx context.Context, d time.Duration) error {
-	EndRound(ctx)
+	rounds.End(ctx)
 	select {
 	case <-ctx.Done():
 		return context.Cause(ctx)

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/userdb"
 )
 
 // User is a user account. It may belong to more groups than Groups. Its home directory is not created: use Directory
@@ -30,15 +30,15 @@ func (m User) Check(ctx context.Context, r Reader) (*Change, error) {
 	if err := m.checkValues(); err != nil {
 		return nil, err
 	}
-	accounts, err := Accounts(ctx, r)
+	accounts, err := userdb.ReadAccounts(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	groups, err := AccountGroups(ctx, r)
+	groups, err := userdb.ReadGroups(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	i := slices.IndexFunc(accounts, func(a Account) bool { return a.Name == m.Name })
+	i := slices.IndexFunc(accounts, func(a userdb.Account) bool { return a.Name == m.Name })
 	if i < 0 {
 		return accountChange("absent", VerbCreate.Of(m.String()), m.useraddArgv(groups), m.Name), nil
 	}
@@ -72,10 +72,10 @@ func (m User) checkValues() error {
 	return nil
 }
 
-func (m User) useraddArgv(groups []AccountGroup) []string {
+func (m User) useraddArgv(groups []userdb.Group) []string {
 	argv := []string{"useradd", "--no-create-home"}
 	group := m.Group
-	if slices.ContainsFunc(groups, func(g AccountGroup) bool { return group == "" && g.Name == m.Name }) {
+	if slices.ContainsFunc(groups, func(g userdb.Group) bool { return group == "" && g.Name == m.Name }) {
 		group = m.Name // left over from a removed account
 	}
 	if m.System {
@@ -98,7 +98,7 @@ func (m User) useraddArgv(groups []AccountGroup) []string {
 	return argv
 }
 
-func (m User) planUsermod(have Account, groups []AccountGroup) (reasons, argv []string) {
+func (m User) planUsermod(have userdb.Account, groups []userdb.Group) (reasons, argv []string) {
 	argv = []string{"usermod"}
 	if missing := m.missingGroups(have, groups); len(missing) > 0 {
 		reasons = append(reasons, "not in "+strings.Join(missing, ", "))
@@ -119,10 +119,10 @@ func (m User) planUsermod(have Account, groups []AccountGroup) (reasons, argv []
 	return reasons, argv
 }
 
-func (m User) missingGroups(have Account, groups []AccountGroup) []string {
+func (m User) missingGroups(have userdb.Account, groups []userdb.Group) []string {
 	var missing []string
 	for _, wanted := range m.Groups {
-		in := slices.ContainsFunc(groups, func(g AccountGroup) bool {
+		in := slices.ContainsFunc(groups, func(g userdb.Group) bool {
 			return g.Name == wanted && (g.GID == have.GID || slices.Contains(g.Members, m.Name))
 		})
 		if !in {
@@ -132,7 +132,7 @@ func (m User) missingGroups(have Account, groups []AccountGroup) []string {
 	return missing
 }
 
-func groupName(groups []AccountGroup, gid int) string {
+func groupName(groups []userdb.Group, gid int) string {
 	for _, g := range groups {
 		if g.GID == gid {
 			return g.Name
@@ -163,11 +163,11 @@ func (m Group) Check(ctx context.Context, r Reader) (*Change, error) {
 	if err := checkAccountName(m.Name); err != nil {
 		return nil, err
 	}
-	groups, err := AccountGroups(ctx, r)
+	groups, err := userdb.ReadGroups(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	if slices.ContainsFunc(groups, func(g AccountGroup) bool { return g.Name == m.Name }) {
+	if slices.ContainsFunc(groups, func(g userdb.Group) bool { return g.Name == m.Name }) {
 		return nil, nil
 	}
 	argv := []string{"groupadd"}
@@ -175,76 +175,4 @@ func (m Group) Check(ctx context.Context, r Reader) (*Change, error) {
 		argv = append(argv, "--system")
 	}
 	return accountChange("absent", VerbCreate.Of(m.String()), argv, m.Name), nil
-}
-
-// Account is a line of /etc/passwd.
-type Account struct {
-	Name     string
-	UID, GID int
-	Home     string
-	Shell    string
-}
-
-// AccountGroup is a line of /etc/group.
-type AccountGroup struct {
-	Name    string
-	GID     int
-	Members []string
-}
-
-// Accounts reads /etc/passwd and leaves out malformed lines.
-func Accounts(ctx context.Context, r Reader) ([]Account, error) {
-	text, err := r.ReadFile(ctx, "/etc/passwd", MaxFile)
-	if err != nil {
-		return nil, err
-	}
-	return ParsePasswd(text), nil
-}
-
-// AccountGroups reads /etc/group.
-func AccountGroups(ctx context.Context, r Reader) ([]AccountGroup, error) {
-	text, err := r.ReadFile(ctx, "/etc/group", MaxFile)
-	if err != nil {
-		return nil, err
-	}
-	return ParseGroup(text), nil
-}
-
-// ParsePasswd parses the text of /etc/passwd.
-func ParsePasswd(text []byte) []Account {
-	var list []Account
-	for line := range strings.Lines(string(text)) {
-		f := strings.Split(strings.TrimSpace(line), ":")
-		if len(f) != 7 {
-			continue
-		}
-		uid, uidErr := strconv.Atoi(f[2])
-		gid, gidErr := strconv.Atoi(f[3])
-		if uidErr != nil || gidErr != nil {
-			continue
-		}
-		list = append(list, Account{Name: f[0], UID: uid, GID: gid, Home: f[5], Shell: f[6]})
-	}
-	return list
-}
-
-// ParseGroup parses the text of /etc/group.
-func ParseGroup(text []byte) []AccountGroup {
-	var list []AccountGroup
-	for line := range strings.Lines(string(text)) {
-		f := strings.Split(strings.TrimSpace(line), ":")
-		if len(f) != 4 {
-			continue
-		}
-		gid, err := strconv.Atoi(f[2])
-		if err != nil {
-			continue
-		}
-		g := AccountGroup{Name: f[0], GID: gid}
-		if f[3] != "" {
-			g.Members = strings.Split(f[3], ",")
-		}
-		list = append(list, g)
-	}
-	return list
 }

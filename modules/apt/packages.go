@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/modules"
-
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/packages/versions"
+	"github.com/pgrun/pgrun/modules"
 )
 
 // Packages installs Debian packages. The installation never prompts, removes other packages, or starts the services
@@ -228,7 +228,7 @@ func (m Packages) installReason(name string, have Package, candidate string) (wa
 	if wanted == "" && m.Latest {
 		wanted = candidate
 	}
-	if wanted == "" || VersionMatches(wanted, have.Version) {
+	if wanted == "" || versions.Matches(wanted, have.Version) {
 		return "", ""
 	}
 	return wanted, fmt.Sprintf("%s is %s, not %s", name, have.Version, wanted)
@@ -256,7 +256,7 @@ func (p *packagePlan) dropFetched(ctx context.Context, r modules.Reader, candida
 	var kept []packageDiff
 	for _, l := range p.diffs {
 		name, version, pinned := strings.Cut(l.install, "=")
-		if candidate := candidates[name]; !pinned || VersionMatches(version, candidate) {
+		if candidate := candidates[name]; !pinned || versions.Matches(version, candidate) {
 			version = candidate
 		}
 		if version != "" && isFetched(files, name, version) {
@@ -274,7 +274,7 @@ func (p *packagePlan) dropFetched(ctx context.Context, r modules.Reader, candida
 func isFetched(files []string, name, version string) bool {
 	name, _, _ = strings.Cut(name, ":")
 	version, glob := strings.CutSuffix(version, "*")
-	begin, _ := strings.CutSuffix(ArchiveName(name, version, ""), "_.deb")
+	begin, _ := strings.CutSuffix(versions.ArchiveName(name, version, ""), "_.deb")
 	if !glob {
 		begin += "_"
 	}

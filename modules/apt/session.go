@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/modules"
-
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
+	"github.com/pgrun/pgrun/modules"
 )
 
 const (
@@ -60,7 +60,7 @@ func aptRun(ctx context.Context, h modules.Host, argv []string, unitOptions ...s
 	}
 	failed := &modules.ExitError{Argv: argv, Code: exit.Code, Stderr: exit.Stderr}
 	if text, readErr := h.ReadFile(ctx, aptLog, modules.MaxFile); readErr == nil && len(text) > 0 {
-		failed.Stderr = modules.LastLines(string(text), 20)
+		failed.Stderr = quote.LastLines(string(text), 20)
 	}
 	return aptHint(failed)
 }

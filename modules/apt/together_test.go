@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/host/checkmode"
 	"github.com/pgrun/pgrun/internal/run/moduletest"
-	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/modules/fake"
 )
@@ -97,7 +97,7 @@ func TestUnknownServicesDoNotStart(t *testing.T) {
 func TestCheckModePredictsTheInstallation(t *testing.T) {
 	h := hostWithSources()
 	h.Install(fake.Package{Name: "etcd-server", Version: "3.4.1-1", Status: "deinstall ok config-files"})
-	preview := modules.NewPreview(h)
+	preview := checkmode.NewPreview(h)
 	change := moduletest.Check(t, preview, allRolePackages())
 	if change == nil || change.Summary != "not installed: etcd-server, postgresql-17, haproxy" {
 		t.Fatalf("%+v", change)

@@ -5,14 +5,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
-
-	"github.com/pgrun/pgrun/modules"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/internal/packages/versions"
+	"github.com/pgrun/pgrun/modules"
 )
 
 // Offer holds the installed and the candidate version of a package; "" means none.
@@ -94,7 +92,7 @@ func UpstreamCandidates(ctx context.Context, r modules.Reader, names ...string) 
 	offers, err := Offers(ctx, r, names...)
 	upstream := map[string]string{}
 	for _, name := range names {
-		upstream[name] = cmp.Or(Upstream(offers[name].Candidate), "none")
+		upstream[name] = cmp.Or(versions.Upstream(offers[name].Candidate), "none")
 	}
 	return upstream, err
 }
@@ -120,45 +118,4 @@ func parsePolicy(text string) map[string]Offer {
 		offers[name] = offer
 	}
 	return offers
-}
-
-// Upstream returns the upstream part of a package's version, such as 17.11 for
-// 17.11-0+deb13u1, or "" when the version does not begin with a number.
-func Upstream(version string) string { return versions.Upstream(version) }
-
-// Older reports whether the upstream part of version is lower than the second argument, such as "1.5". It returns false
-// if version does not begin with a number.
-func Older(version, than string) bool {
-	upstream := Upstream(version)
-	return upstream != "" && slices.Compare(parseVersion(upstream), parseVersion(than)) < 0
-}
-
-func parseVersion(version string) []int {
-	var list []int
-	for part := range strings.SplitSeq(version, ".") {
-		n, _ := strconv.Atoi(part)
-		list = append(list, n)
-	}
-	return list
-}
-
-// FromTo describes an upgrade by the versions before and after it.
-func FromTo(before, after string) string {
-	if before == after {
-		return after + ", package renewed"
-	}
-	return before + " -> " + after
-}
-
-// VersionMatches reports whether a version matches the wanted pattern. A trailing * in the pattern is a wildcard.
-func VersionMatches(wanted, version string) bool {
-	if prefix, ok := strings.CutSuffix(wanted, "*"); ok {
-		return strings.HasPrefix(version, prefix)
-	}
-	return wanted == version
-}
-
-// ArchiveName returns the file name of a package in apt's cache.
-func ArchiveName(name, version, arch string) string {
-	return name + "_" + strings.ReplaceAll(version, ":", "%3a") + "_" + arch + ".deb"
 }

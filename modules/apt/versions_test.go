@@ -1,6 +1,10 @@
 package apt
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/pgrun/pgrun/internal/packages/versions"
+)
 
 func TestPolicy(t *testing.T) {
 	got := parsePolicy(`postgresql-17:
@@ -26,7 +30,7 @@ patroni:
 
 func TestUpstream(t *testing.T) {
 	for version, want := range map[string]string{"1:4.0.7-3~deb13u1": "4.0.7", "17.12-1.pgdg13+1": "17.12", "3.5.16-4": "3.5.16", "sid": ""} {
-		if got := Upstream(version); got != want {
+		if got := versions.Upstream(version); got != want {
 			t.Errorf("of %s: %q, want %q", version, got, want)
 		}
 	}

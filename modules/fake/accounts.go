@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/userdb"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -18,17 +19,17 @@ func (h *Host) AddUser(name string, id int, home, shell string) {
 
 func (h *Host) appendLine(path, line string) { h.Put(path, h.Content(path)+line+"\n") }
 
-func (h *Host) readAccounts() []modules.Account {
-	return modules.ParsePasswd([]byte(h.Content("/etc/passwd")))
+func (h *Host) readAccounts() []userdb.Account {
+	return userdb.ParsePasswd([]byte(h.Content("/etc/passwd")))
 }
 
-func (h *Host) readGroups() []modules.AccountGroup {
-	return modules.ParseGroup([]byte(h.Content("/etc/group")))
+func (h *Host) readGroups() []userdb.Group {
+	return userdb.ParseGroup([]byte(h.Content("/etc/group")))
 }
 
-func (h *Host) findGroup(name string) (modules.AccountGroup, bool) {
+func (h *Host) findGroup(name string) (userdb.Group, bool) {
 	groups := h.readGroups()
-	return lists.Find(groups, func(g modules.AccountGroup) bool { return g.Name == name })
+	return lists.Find(groups, func(g userdb.Group) bool { return g.Name == name })
 }
 
 func (h *Host) fakeGroupadd(c modules.Command) (string, error) {

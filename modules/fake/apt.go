@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/modules/apt"
 )
 
 // fakeAptGet simulates `apt-get update` and `apt-get install`, with the options that modules use.
@@ -36,7 +36,7 @@ func (h *Host) fakeAptGet(c modules.Command) (string, error) {
 	}
 	for _, p := range wanted {
 		if slices.Contains(c.Argv, "--download-only") {
-			h.Put("/var/cache/apt/archives/"+apt.ArchiveName(p.Name, p.Version, cmp.Or(p.Arch, "amd64")), "")
+			h.Put("/var/cache/apt/archives/"+versions.ArchiveName(p.Name, p.Version, cmp.Or(p.Arch, "amd64")), "")
 			continue
 		}
 		if h.isDamaged(p.Name) {
@@ -76,7 +76,7 @@ func (h *Host) findCandidate(word string) (Package, error) {
 		}
 		return Package{}, Exit(100, "E: Unable to locate package "+name)
 	}
-	if pinned && !apt.VersionMatches(version, p.Version) {
+	if pinned && !versions.Matches(version, p.Version) {
 		return Package{}, Exit(100, fmt.Sprintf("E: Version '%s' for '%s' was not found", version, name))
 	}
 	return p, nil

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/host/readonly"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -54,7 +55,7 @@ func (h *Host) findStub(argv []string) Answer {
 // Query implements modules.Reader. It accepts the same commands as a real
 // machine.
 func (h *Host) Query(_ context.Context, c modules.Command) (*modules.Result, error) {
-	if err := modules.ReadOnly(c); err != nil {
+	if err := readonly.CheckCommand(c); err != nil {
 		return nil, err
 	}
 	h.mu.Lock()

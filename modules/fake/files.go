@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -89,7 +90,7 @@ func (f *file) setAttributes(a modules.Attributes) {
 	if a.Group != "" {
 		f.group = a.Group
 	}
-	if bits := modules.Bits(a.Mode); bits != 0 {
+	if bits := linux.ModeBits(a.Mode); bits != 0 {
 		f.mode = f.mode.Type() | fs.FileMode(bits&0o777)
 		for flag, bit := range map[fs.FileMode]uint32{fs.ModeSetuid: 0o4000, fs.ModeSetgid: 0o2000, fs.ModeSticky: 0o1000} {
 			if bits&bit != 0 {

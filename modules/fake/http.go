@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/pgrun/pgrun/internal/host/readonly"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -34,7 +35,7 @@ func (h *Host) Serve(method, url string, status int, body string) {
 // Get implements modules.Reader. Connections to a URL without a stub are refused.
 func (h *Host) Get(_ context.Context, r modules.Request) (*modules.Response, error) {
 	r.Method = requestMethod(r)
-	if err := modules.ReadOnlyRequest(r); err != nil {
+	if err := readonly.CheckRequest(r); err != nil {
 		return nil, err
 	}
 	return h.serveRequest(r)

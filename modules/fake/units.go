@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -16,7 +17,7 @@ import (
 func (h *Host) SetUnit(u modules.Unit) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	u.Name = modules.UnitName(u.Name)
+	u.Name = linux.UnitName(u.Name)
 	u.LoadState = cmp.Or(u.LoadState, "loaded")
 	u.ActiveState = cmp.Or(u.ActiveState, "inactive")
 	if u.ActiveState == "active" && u.InvocationID == "" {
@@ -36,14 +37,14 @@ func (NothingDone) Error() string { return "nothing was done" }
 func (h *Host) OnJob(unit string, ask func(verb string) error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.jobs[modules.UnitName(unit)] = ask
+	h.jobs[linux.UnitName(unit)] = ask
 }
 
 // Unit implements modules.Reader.
 func (h *Host) Unit(_ context.Context, name string) (*modules.Unit, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	u := *h.lookupUnit(modules.UnitName(name))
+	u := *h.lookupUnit(linux.UnitName(name))
 	u.DropIns = h.dropIns(u.Name)
 	return &u, nil
 }
@@ -94,7 +95,7 @@ func (h *Host) noticeUnitFile(place string) {
 
 // Job implements modules.Host.
 func (h *Host) Job(_ context.Context, name, verb string) error {
-	name = modules.UnitName(name)
+	name = linux.UnitName(name)
 	h.mu.Lock()
 	if verb == "daemon-reload" {
 		name = ""
@@ -176,5 +177,5 @@ func (h *Host) startInvocation(u *modules.Unit) {
 }
 
 func unitFile(name string) string {
-	return path.Join("/usr/lib/systemd/system", modules.UnitName(name))
+	return path.Join("/usr/lib/systemd/system", linux.UnitName(name))
 }

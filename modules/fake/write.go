@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -32,7 +33,7 @@ func (h *Host) WriteFile(_ context.Context, c modules.Content) error {
 	f.setAttributes(c.Attributes)
 	f.data, f.modified = string(c.Data), h.advanceClock()
 	h.files[place] = f
-	h.recordLine("write %s %s:%s %04o", c.Path, f.owner, f.group, modules.Bits(f.mode))
+	h.recordLine("write %s %s:%s %04o", c.Path, f.owner, f.group, linux.ModeBits(f.mode))
 	h.recordBody(c.Data)
 	if len(c.Validate) > 0 {
 		h.recordLine("  validated by %s", quoteArgv(c.Validate))
@@ -77,7 +78,7 @@ func (h *Host) MakeDir(_ context.Context, name string, a modules.Attributes) err
 		return pathError("mkdir", name, syscall.ENOTDIR)
 	}
 	f.setAttributes(a)
-	h.recordLine("mkdir %s %s:%s %04o", name, f.owner, f.group, modules.Bits(f.mode))
+	h.recordLine("mkdir %s %s:%s %04o", name, f.owner, f.group, linux.ModeBits(f.mode))
 	return nil
 }
 
@@ -110,7 +111,7 @@ func (h *Host) SetAttributes(_ context.Context, name string, a modules.Attribute
 	}
 	f.setAttributes(a)
 	h.advanceClock()
-	h.recordLine("attributes %s %s:%s %04o", name, f.owner, f.group, modules.Bits(f.mode))
+	h.recordLine("attributes %s %s:%s %04o", name, f.owner, f.group, linux.ModeBits(f.mode))
 	return nil
 }
 

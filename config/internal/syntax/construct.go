@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/textpos"
 )
 
 // scanner rescans the lines where the parser failed, to find an unmatched bracket or quote. Unlike the parser, it
@@ -138,7 +139,7 @@ func (c *scanner) endsAbove() bool {
 	if isBlank(line) || strings.IndexByte("]},", strings.TrimSpace(line)[0]) >= 0 {
 		return false
 	}
-	return Indent(line) <= Indent(c.lineFrom(c.startBefore(at+1)))
+	return textpos.Indent(line) <= textpos.Indent(c.lineFrom(c.startBefore(at+1)))
 }
 
 var comment = regexp.MustCompile(`(?:^|\s)#.*`)
@@ -170,7 +171,7 @@ func (c *scanner) spaceBefore() bool {
 
 func (c *scanner) scanQuoted() bool {
 	from, mark := c.at, c.lines[c.at]
-	own := Indent(c.lineFrom(c.startBefore(from + 1)))
+	own := textpos.Indent(c.lineFrom(c.startBefore(from + 1)))
 	for c.at++; c.at < len(c.lines); c.at++ {
 		switch ch := c.lines[c.at]; {
 		case ch == '\\' && mark == '"':
@@ -199,7 +200,7 @@ func (c *scanner) isValidEscape() bool {
 // first line.
 func (c *scanner) isDedented(own int) bool {
 	line := c.lineFrom(c.nextNonBlank(c.at + 1))
-	return strings.TrimSpace(line) != "" && Indent(line) <= own
+	return strings.TrimSpace(line) != "" && textpos.Indent(line) <= own
 }
 
 func (c *scanner) quoteOpen(from int) bool {
@@ -241,9 +242,9 @@ func (c *scanner) scanTag() bool {
 }
 
 func (c *scanner) skipBlockScalar(begin int) {
-	own := Indent(c.lineFrom(begin))
+	own := textpos.Indent(c.lineFrom(begin))
 	for c.at += len(c.lineFrom(c.at)) + 1; c.at < len(c.lines); c.at += len(c.lineFrom(c.at)) + 1 {
-		if line := c.lineFrom(c.at); strings.TrimSpace(line) != "" && Indent(line) <= own {
+		if line := c.lineFrom(c.at); strings.TrimSpace(line) != "" && textpos.Indent(line) <= own {
 			break
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/textpos"
 )
 
 // keyLine matches a line with a key. withoutColon matches a line of words that has no ": ". joinedKey matches a key
@@ -58,7 +59,7 @@ func isBlank(line string) bool {
 // strayTab finds a tab in an otherwise empty line, or before a comment.
 func (m *mistake) strayTab() (at int, what string) {
 	line := m.lineFrom(m.from)
-	tab := strings.IndexByte(line[:Indent(line)], '\t')
+	tab := strings.IndexByte(line[:textpos.Indent(line)], '\t')
 	if tab < 0 || !isBlank(line) {
 		return 0, ""
 	}
@@ -101,17 +102,18 @@ func (m *mistake) tooDeep() (at int, what string) {
 	above, ok := m.prevNonBlank(from)
 	line := m.lineFrom(from)
 	if !ok || !strings.Contains(m.message, "mapping values are not allowed") || !keyLine.MatchString(line) ||
-		Indent(line) <= len(listItem.FindString(m.lineFrom(above))) {
+		textpos.Indent(line) <= len(listItem.FindString(m.lineFrom(above))) {
 		return 0, ""
 	}
-	return from + Indent(line), "this line is indented deeper than the one above it, which already has a value: begin " +
-		"both in the same column"
+	return from + textpos.Indent(line),
+		"this line is indented deeper than the one above it, which already has a value: begin " +
+			"both in the same column"
 }
 
 // findMisaligned finds a line whose indentation is off by one column from that of an earlier line.
 func (m *mistake) findMisaligned() (at int, what string) {
 	from := m.nextNonBlank(m.from)
-	column := Indent(m.lineFrom(from))
+	column := textpos.Indent(m.lineFrom(from))
 	if !strings.Contains(m.message, "did not find expected key") {
 		return 0, ""
 	}
@@ -127,6 +129,3 @@ func (m *mistake) findMisaligned() (at int, what string) {
 	}
 	return 0, ""
 }
-
-// Indent returns how many blanks and tabs a line begins with.
-func Indent(line string) int { return len(line) - len(strings.TrimLeft(line, " \t")) }

@@ -1,10 +1,10 @@
-package modules_test
+package datadir_test
 
 import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/internal/host/datadir"
 	"github.com/pgrun/pgrun/modules/fake"
 )
 
@@ -27,7 +27,8 @@ func TestUnmountedInFstab(t *testing.T) {
 		} else {
 			h.Fail(32, "", "mountpoint")
 		}
-		if why, err := modules.UnmountedInFstab(t.Context(), h, "/srv/backups"); err != nil || strings.Contains(why, "not mounted") != x.refused {
+		if why, err := datadir.UnmountedInFstab(t.Context(), h, "/srv/backups"); err != nil ||
+			strings.Contains(why, "not mounted") != x.refused {
 			t.Errorf("%q, mounted %t: %q, %v", x.fstab, x.mounted, why, err)
 		}
 	}

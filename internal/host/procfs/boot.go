@@ -1,13 +1,15 @@
-package modules
+package procfs
 
 import (
 	"context"
 	"errors"
 	"strings"
+
+	"github.com/pgrun/pgrun/modules"
 )
 
 // ReadBootID returns the kernel's boot ID with the start time of init, since a container may reboot without its kernel.
-func ReadBootID(ctx context.Context, r Reader) (string, error) {
+func ReadBootID(ctx context.Context, r modules.Reader) (string, error) {
 	id, err := r.ReadFile(ctx, "/proc/sys/kernel/random/boot_id", 0)
 	if err != nil {
 		return "", err

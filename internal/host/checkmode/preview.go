@@ -1,4 +1,5 @@
-package modules
+// Package checkmode shows later steps the changes that check mode did not apply.
+package checkmode
 
 import (
 	"cmp"
@@ -10,27 +11,19 @@ import (
 	"path"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
+
+	"github.com/pgrun/pgrun/internal/base/neterr"
+	"github.com/pgrun/pgrun/modules"
 )
-
-// Foreseen is the predicted effect of a change, as a Reader would see it.
-type Foreseen struct {
-	Files   map[string]Content // by path
-	Gone    []string           // files that are removed
-	Answers map[string][]byte  // responses to GET, by URL
-}
-
-// writeEffect returns the predicted effect of writing a file.
-func writeEffect(c Content) Foreseen { return Foreseen{Files: map[string]Content{c.Path: c}} }
 
 // Preview is a Reader that simulates the changes that check mode did not apply: files have their new content, but
 // services have not read it yet.
 type Preview struct {
-	Reader // the real machine
+	modules.Reader // the real machine
 
 	mu        sync.Mutex
-	files     map[string]Content
+	files     map[string]modules.Content
 	gone      map[string]bool
 	times     map[string]time.Time
 	responses map[string][]byte
@@ -38,13 +31,13 @@ type Preview struct {
 }
 
 // NewPreview returns a Preview of r with no predicted changes yet.
-func NewPreview(r Reader) *Preview {
-	return &Preview{Reader: r, files: map[string]Content{}, gone: map[string]bool{}, times: map[string]time.Time{},
+func NewPreview(r modules.Reader) *Preview {
+	return &Preview{Reader: r, files: map[string]modules.Content{}, gone: map[string]bool{}, times: map[string]time.Time{},
 		responses: map[string][]byte{}}
 }
 
 // Foresee adds the predicted effect of a change.
-func (p *Preview) Foresee(f Foreseen) {
+func (p *Preview) Foresee(f modules.Foreseen) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for name, content := range f.Files {
@@ -59,7 +52,7 @@ func (p *Preview) Foresee(f Foreseen) {
 }
 
 // predictedFile returns the content that a file would have, or an error if it would be removed.
-func (p *Preview) predictedFile(name string) (content Content, written time.Time, foreseen bool, err error) {
+func (p *Preview) predictedFile(name string) (content modules.Content, written time.Time, foreseen bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.gone[name] {
@@ -70,7 +63,7 @@ func (p *Preview) predictedFile(name string) (content Content, written time.Time
 }
 
 // Lstat describes a file as it would be right after the predicted changes.
-func (p *Preview) Lstat(ctx context.Context, name string) (*Stat, error) {
+func (p *Preview) Lstat(ctx context.Context, name string) (*modules.Stat, error) {
 	content, written, foreseen, err := p.predictedFile(name)
 	switch {
 	case err != nil:
@@ -78,7 +71,7 @@ func (p *Preview) Lstat(ctx context.Context, name string) (*Stat, error) {
 	case !foreseen:
 		return p.Reader.Lstat(ctx, name)
 	}
-	stat := &Stat{Owner: "root", Group: "root", Mode: 0o644}
+	stat := &modules.Stat{Owner: "root", Group: "root", Mode: 0o644}
 	if before, err := p.Reader.Lstat(ctx, name); err == nil {
 		*stat = *before
 	}
@@ -112,9 +105,9 @@ func (p *Preview) ReadDir(ctx context.Context, dir string) ([]string, error) {
 }
 
 // Get returns the response that the server would give.
-func (p *Preview) Get(ctx context.Context, r Request) (*Response, error) {
+func (p *Preview) Get(ctx context.Context, r modules.Request) (*modules.Response, error) {
 	if body, ok := p.Answers(r.URL); ok && (r.Method == "" || r.Method == "GET") {
-		return &Response{Status: 200, Body: body}, nil
+		return &modules.Response{Status: 200, Body: body}, nil
 	}
 	return p.timeouts.get(ctx, p.Reader, r)
 }
@@ -133,23 +126,11 @@ func (p *Preview) Answers(url string) ([]byte, bool) {
 
 // Now returns the real machine behind a Preview, without the predicted changes. The boolean is false if r is not a
 // Preview.
-func Now(r Reader) (Reader, bool) {
+func Now(r modules.Reader) (modules.Reader, bool) {
 	if p, ok := r.(*Preview); ok {
 		return p.Reader, true
 	}
 	return r, false
-}
-
-// NoAnswerError is the error of a request that timed out.
-type NoAnswerError struct{ Within time.Duration }
-
-func (e *NoAnswerError) Error() string { return fmt.Sprintf("no response within %s", e.Within) }
-
-// HostGone reports whether a request failed because the host is unreachable. A refused connection does not count: the
-// host is up, and its service may come back.
-func HostGone(err error) bool {
-	var late *NoAnswerError
-	return errors.As(err, &late) || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH)
 }
 
 // timeoutCache records requests that timed out. It tracks individual requests, not addresses, because an etcd without a
@@ -160,7 +141,7 @@ type timeoutCache struct {
 }
 
 // get sends a request, unless the same request timed out earlier.
-func (s *timeoutCache) get(ctx context.Context, from Reader, r Request) (*Response, error) {
+func (s *timeoutCache) get(ctx context.Context, from modules.Reader, r modules.Request) (*modules.Response, error) {
 	key := fmt.Sprintf("%s %s %s %s %s", r.Method, r.Socket, r.URL, r.Deadline, r.Body)
 	s.mu.Lock()
 	err := s.known[key]
@@ -169,7 +150,7 @@ func (s *timeoutCache) get(ctx context.Context, from Reader, r Request) (*Respon
 		return nil, err
 	}
 	answer, err := from.Get(ctx, r)
-	if late := (*NoAnswerError)(nil); errors.As(err, &late) {
+	if late := (*neterr.NoAnswerError)(nil); errors.As(err, &late) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if s.known == nil {

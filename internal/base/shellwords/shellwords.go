@@ -1,19 +1,20 @@
-package config
+// Package shellwords splits a line into words, with the quotes of a shell.
+package shellwords
 
 import (
 	"errors"
 	"strings"
 )
 
-// Words splits a line like a shell: whitespace separates words unless it is quoted or escaped. Nothing is expanded.
-func Words(line string) ([]string, error) { return splitWords(line, false, "") }
+// Split splits a line like a shell: whitespace separates words unless it is quoted or escaped. Nothing is expanded.
+func Split(line string) ([]string, error) { return splitWords(line, false, "") }
 
-// WordsBeforeComment is like Words, but stops at a word that begins with #.
-func WordsBeforeComment(line string) ([]string, error) { return splitWords(line, true, "") }
+// SplitBeforeComment is like Words, but stops at a word that begins with #.
+func SplitBeforeComment(line string) ([]string, error) { return splitWords(line, true, "") }
 
-// Assignments is like Words, for name=value pairs. A backslash is literal unless it escapes whitespace, a quote or a
-// backslash, so that the backslashes in DOMAIN\user and in passwords are kept.
-func Assignments(line string) ([]string, error) { return splitWords(line, false, blanks+`'"\`) }
+// SplitAssignments is like Words, for name=value pairs. A backslash is literal unless it escapes whitespace, a quote or
+// a backslash, so that the backslashes in DOMAIN\user and in passwords are kept.
+func SplitAssignments(line string) ([]string, error) { return splitWords(line, false, blanks+`'"\`) }
 
 // splitWords splits a line into words. Outside quotes, a backslash escapes only the characters listed in the "escaped"
 // argument. If that argument is empty, a backslash escapes any character.

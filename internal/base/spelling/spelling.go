@@ -1,4 +1,5 @@
-package config
+// Package spelling finds the known name that a misspelled one may stand for.
+package spelling
 
 import (
 	"fmt"
@@ -35,9 +36,9 @@ func differsByWord(name, candidate string, distance int) bool {
 	return len(a) > 0 && len(b) > 0 && distance > max(1, len(strings.Join(a, "_"))/2, len(strings.Join(b, "_"))/2)
 }
 
-// expandAbbreviation returns the known name for an abbreviated one, comparing word by word: stats_password gives
+// ExpandAbbreviation returns the known name for an abbreviated one, comparing word by word: stats_password gives
 // statistics_password. It returns "" unless exactly one known name fits.
-func expandAbbreviation(name string, known []string) string {
+func ExpandAbbreviation(name string, known []string) string {
 	found := ""
 	words := strings.Split(name, "_")
 	for _, candidate := range known {

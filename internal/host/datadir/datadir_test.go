@@ -1,8 +1,9 @@
-package modules_test
+package datadir_test
 
 import (
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/host/datadir"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 )
@@ -15,7 +16,7 @@ func TestSystemFolder(t *testing.T) {
 		"/var/lib/postgresql": false, "/var/lib/etcd/main": false, "/data": false, "/srv": false, "/mnt": false, "/mnt/pg": false,
 		"/home/pg/data": false, "/opt/pg": false, "/pgdata": false, "/etcd": false, "/var/lib/dpkg2": false, "/var/log/pg": false,
 	} {
-		if why := modules.SystemFolder(dir); (why != "") != refused {
+		if why := datadir.SystemFolder(dir); (why != "") != refused {
 			t.Errorf("%s: %q", dir, why)
 		}
 	}
@@ -35,7 +36,7 @@ func TestSomebodyElses(t *testing.T) {
 	for dir, want := range map[string]string{
 		"/absent": "", "/new": "", "/disk": "", "/ours": "", "/pg": "", "/theirs": "root", "/bobs": "bob",
 	} {
-		if owner, err := modules.SomebodyElses(t.Context(), h, dir, "postgres", "17"); err != nil || owner != want {
+		if owner, err := datadir.SomebodyElses(t.Context(), h, dir, "postgres", "17"); err != nil || owner != want {
 			t.Errorf("%s: %q, %v", dir, owner, err)
 		}
 	}

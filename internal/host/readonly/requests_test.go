@@ -1,8 +1,8 @@
-package modules
+package readonly
 
 import "testing"
 
-func TestReadOnlyPost(t *testing.T) {
+func TestIsReadingPost(t *testing.T) {
 	for address, want := range map[string]bool{
 		"http://10.0.0.1:2379/v3/kv/range":                        true,
 		"https://10.0.0.1:2379/v3/maintenance/status":             true,
@@ -15,8 +15,8 @@ func TestReadOnlyPost(t *testing.T) {
 		"http://10.0.0.1:8008/?/v3/kv/range":                      false,
 		"::":                                                      false,
 	} {
-		if got := ReadOnlyPost(address); got != want {
-			t.Errorf("ReadOnlyPost(%q) = %v, want %v", address, got, want)
+		if got := IsReadingPost(address); got != want {
+			t.Errorf("IsReadingPost(%q) = %v, want %v", address, got, want)
 		}
 	}
 }

@@ -1,4 +1,5 @@
-package modules
+// Package datadir checks whether a directory can hold a service's data.
+package datadir
 
 import (
 	"cmp"
@@ -9,6 +10,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/pgrun/pgrun/modules"
 )
 
 // SystemFolder returns an error message if dir is reserved for the operating system and so cannot hold a service's
@@ -60,7 +63,8 @@ func isBelow(dir, root string) bool {
 
 // SomebodyElses returns the owner of a directory that holds another user's data. It returns "" if the directory is
 // missing, belongs to the service's user, or contains nothing but lost+found and the entries in the "own" argument.
-func SomebodyElses(ctx context.Context, r Reader, dir, service string, own ...string) (owner string, err error) {
+func SomebodyElses(ctx context.Context, r modules.Reader, dir, service string, own ...string,
+) (owner string, err error) {
 	stat, err := r.Lstat(ctx, dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
@@ -82,7 +86,7 @@ func SomebodyElses(ctx context.Context, r Reader, dir, service string, own ...st
 
 // Unmounted returns an error message if systemd expects a file system to be mounted for dir, but it is not mounted.
 // Files written to dir would then end up on the wrong disk. Otherwise Unmounted returns "".
-func Unmounted(ctx context.Context, r Reader, dir string) (why string, err error) {
+func Unmounted(ctx context.Context, r modules.Reader, dir string) (why string, err error) {
 	for place := dir; place != "/"; place = path.Dir(place) {
 		mount, err := loadedUnit(ctx, r, place, "mount")
 		if err != nil {
@@ -109,8 +113,8 @@ func Unmounted(ctx context.Context, r Reader, dir string) (why string, err error
 
 // UnmountedInFstab is like [Unmounted], but reads /etc/fstab itself, because systemd sees a new line only after a
 // reload.
-func UnmountedInFstab(ctx context.Context, r Reader, dir string) (why string, err error) {
-	text, err := ReadOptional(ctx, r, "/etc/fstab", MaxFile)
+func UnmountedInFstab(ctx context.Context, r modules.Reader, dir string) (why string, err error) {
+	text, err := modules.ReadOptional(ctx, r, "/etc/fstab", modules.MaxFile)
 	if err != nil {
 		return "", err
 	}
@@ -120,8 +124,8 @@ func UnmountedInFstab(ctx context.Context, r Reader, dir string) (why string, er
 			continue
 		}
 		// mountpoint follows links, as mount does
-		_, err := r.Query(ctx, Command{Argv: []string{"mountpoint", "-q", fields[1]}})
-		var exit *ExitError
+		_, err := r.Query(ctx, modules.Command{Argv: []string{"mountpoint", "-q", fields[1]}})
+		var exit *modules.ExitError
 		if errors.As(err, &exit) {
 			return fmt.Sprintf("the file system for %s is listed in /etc/fstab but is not mounted: run `mount %s`, or remove "+
 				"that line",
@@ -135,12 +139,12 @@ func UnmountedInFstab(ctx context.Context, r Reader, dir string) (why string, er
 }
 
 // isManualMount reports whether systemd knows a mount only because it was once mounted by hand.
-func isManualMount(unit *Unit) bool {
+func isManualMount(unit *modules.Unit) bool {
 	return unit.FragmentPath == "" && unit.SourcePath == "/proc/self/mountinfo"
 }
 
 // loadedUnit returns the mount or automount unit of a path, or nil if systemd has none.
-func loadedUnit(ctx context.Context, r Reader, place, kind string) (*Unit, error) {
+func loadedUnit(ctx context.Context, r modules.Reader, place, kind string) (*modules.Unit, error) {
 	unit, err := r.Unit(ctx, mountUnit(place)+"."+kind)
 	if err != nil || unit.LoadState != "loaded" {
 		return nil, err

@@ -1,12 +1,13 @@
-package config
+// Package redact keeps secrets out of output: known ones by their values, and others by the names of their keys.
+package redact
 
 import (
 	"slices"
 	"strings"
 	"unicode/utf8"
 
-	"github.com/pgrun/pgrun/config/internal/syntax"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/textpos"
 )
 
 var (
@@ -38,10 +39,10 @@ func Revealing(text []byte) int {
 	return 0
 }
 
-// redactLine hides possible secrets in a line. It returns the new line and the column's position in it. The "from"
+// Line hides possible secrets in a line. It returns the new line and the column's position in it. The "from"
 // argument lists the columns where known secrets start.
-func redactLine(line string, column int, from []int) (string, int) {
-	caret, end := byteOffset(line, column), 0
+func Line(line string, column int, from []int) (string, int) {
+	caret, end := textpos.ByteOffset(line, column), 0
 	var shown strings.Builder
 	for _, at := range secretsAt(line, from) {
 		if at < end {
@@ -51,11 +52,11 @@ func redactLine(line string, column int, from []int) (string, int) {
 		end = at + secretEnd(line[at:])
 		switch {
 		case caret >= end: // the caret shifts when text before it is hidden
-			column -= utf8.RuneCountInString(line[at:end]) - len(hidden)
+			column -= utf8.RuneCountInString(line[at:end]) - len(Hidden)
 		case caret > at:
 			column = utf8.RuneCountInString(shown.String()) + 1
 		}
-		shown.WriteString(hidden)
+		shown.WriteString(Hidden)
 	}
 	return shown.String() + line[end:], column
 }
@@ -65,7 +66,7 @@ func redactLine(line string, column int, from []int) (string, int) {
 func secretsAt(line string, columns []int) []int {
 	var begins []int
 	for _, c := range columns {
-		begins = append(begins, byteOffset(line, c))
+		begins = append(begins, textpos.ByteOffset(line, c))
 	}
 	// An ARN contains "secret:" but is not a secret.
 	line = inStore.ReplaceAllStringFunc(line, func(name string) string {
@@ -86,16 +87,6 @@ func secretsAt(line string, columns []int) []int {
 	return begins
 }
 
-// byteOffset converts a column, counted in characters from 1, to a byte offset.
-func byteOffset(line string, column int) int {
-	for at := range line {
-		if column--; column < 1 {
-			return at
-		}
-	}
-	return len(line)
-}
-
 // secretEnd returns the end offset of the secret that text begins with. A properly quoted secret ends at its closing
 // quote. Any other secret extends to the end of the line, because a password may contain any character.
 func secretEnd(text string) int {
@@ -105,16 +96,16 @@ func secretEnd(text string) int {
 	return strings.LastIndexByte(quoted.FindString(text), text[0]) + 1
 }
 
-// continuesSecret reports whether a line continues the value of a secret-looking key on an earlier line. This happens
+// ContinuesSecret reports whether a line continues the value of a secret-looking key on an earlier line. This happens
 // in a multi-line string, or if the indentation is wrong.
-func (s *source) continuesSecret(number int) bool {
+func ContinuesSecret(lineText func(number int) (string, bool), number int) bool {
 	const limit = 100
-	line, _ := s.lineText(number)
+	line, _ := lineText(number)
 	own := keyFirst.MatchString(line)
 	for n := number - 1; n > max(0, number-limit); n-- {
-		above, _ := s.lineText(n)
+		above, _ := lineText(n)
 		keys := keyBefore.FindAllStringSubmatchIndex(above, -1)
-		if len(keys) == 0 || own && syntax.Indent(above) >= syntax.Indent(line) {
+		if len(keys) == 0 || own && textpos.Indent(above) >= textpos.Indent(line) {
 			continue
 		}
 		last := keys[len(keys)-1]
@@ -136,16 +127,16 @@ func HideByKey(text, instead string, known func(line string) bool) string {
 	lines := strings.Split(text, "\n")
 	below := -1 // indentation of the current secret key; lines indented further belong to it
 	for i, line := range lines {
-		if below >= 0 && (strings.TrimSpace(line) == "" || syntax.Indent(line) > below) {
+		if below >= 0 && (strings.TrimSpace(line) == "" || textpos.Indent(line) > below) {
 			if strings.TrimSpace(line) != "" {
-				lines[i] = line[:syntax.Indent(line)] + instead
+				lines[i] = line[:textpos.Indent(line)] + instead
 			}
 			continue
 		}
 		below = -1
 		at := secretValue(line)
 		if at >= 0 {
-			below = syntax.Indent(line)
+			below = textpos.Indent(line)
 		}
 		switch {
 		case known(line):
@@ -167,4 +158,26 @@ func secretValue(line string) int {
 		}
 	}
 	return -1
+}
+
+// assigned matches a name and its value, as in KEY=value.
+var assigned = regexp.MustCompile(`([\w.-]+)["']?\s*[:=]\s*(?:"([^"]*)"|'([^']*)'|([^\s"']+))`)
+
+// FindInText returns the values in a text whose keys look secret, and the user info of its URLs.
+func FindInText(text string) (values []string) {
+	for _, found := range assigned.FindAllStringSubmatch(text, -1) {
+		if SoundsSecret(found[1]) {
+			values = append(values, found[2]+found[3]+found[4])
+		}
+	}
+	for _, found := range userInfo.FindAllStringSubmatch(text, -1) {
+		values = append(values, found[0][len(found[1]):len(found[0])-1])
+	}
+	return values
+}
+
+// LacksColon reports whether a text begins with a key that looks secret, and then a value without a colon.
+func LacksColon(text string) bool {
+	at := keyAlone.FindStringSubmatch(text)
+	return at != nil && SoundsSecret(at[1])
 }

@@ -1,4 +1,5 @@
-package modules
+// Package rounds lets the steps of a host share results and connections while they only read.
+package rounds
 
 import (
 	"context"
@@ -20,27 +21,27 @@ type roundKey struct{}
 // cacheTTL is how long a cached result stays valid. It is short because other hosts may make changes at any time.
 const cacheTTL = time.Second
 
-// WithRound starts a round: a read-only phase in which Recall and Keep cache values. The caller ends it with EndRound.
-func WithRound(ctx context.Context) context.Context {
+// Start starts a round: a read-only phase in which Recall and Keep cache values. The caller ends it with End.
+func Start(ctx context.Context) context.Context {
 	return context.WithValue(ctx, roundKey{}, &round{})
 }
 
-// ContinueRound is like WithRound, but shares the round of an earlier context if that round has not ended.
-func ContinueRound(ctx, earlier context.Context) context.Context {
+// Continue is like Start, but shares the round of an earlier context if that round has not ended.
+func Continue(ctx, earlier context.Context) context.Context {
 	r, _ := earlier.Value(roundKey{}).(*round)
 	if r == nil {
-		return WithRound(ctx)
+		return Start(ctx)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.over {
-		return WithRound(ctx)
+		return Start(ctx)
 	}
 	return context.WithValue(ctx, roundKey{}, r)
 }
 
-// EndRound discards the cache that [WithRound] added to ctx, if any, and closes the cached connections.
-func EndRound(ctx context.Context) {
+// End discards the cache that [Start] added to ctx, if any, and closes the cached connections.
+func End(ctx context.Context) {
 	r, _ := ctx.Value(roundKey{}).(*round)
 	if r == nil {
 		return
@@ -54,8 +55,8 @@ func EndRound(ctx context.Context) {
 	}
 }
 
-// Keep returns the value stored under key in the context's cache (see [WithRound]), calling open to create it on first
-// use. open also returns a cleanup function, which [EndRound] calls. If ctx has no cache, kept is false. The key should
+// Keep returns the value stored under key in the context's cache (see [Start]), calling open to create it on first
+// use. open also returns a cleanup function, which [End] calls. If ctx has no cache, kept is false. The key should
 // have a type private to the caller.
 func Keep[K comparable, T any](ctx context.Context, key K, open func() (value T, end func())) (value T, kept bool) {
 	r, _ := ctx.Value(roundKey{}).(*round)
@@ -84,7 +85,7 @@ type cachedResult[T any] struct {
 	at    time.Time
 }
 
-// Recall calls ask and stores a successful result under key in the context's cache (see [WithRound]) for one second.
+// Recall calls ask and stores a successful result under key in the context's cache (see [Start]) for one second.
 // Callers must not modify the result.
 //
 // Recall is for Reader implementations only. In other code, one key could mix up results from the real machine with the

@@ -1,9 +1,9 @@
-package config_test
+package spelling_test
 
 import (
 	"testing"
 
-	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/spelling"
 )
 
 func TestAnotherWordIsNoTypo(t *testing.T) {
@@ -13,7 +13,7 @@ func TestAnotherWordIsNoTypo(t *testing.T) {
 		"dta_dir": "data_dir", "data_dri": "data_dir", "datadir": "data_dir", "Data-Dir": "data_dir", "tll": "ttl",
 		"max_conections": "max_connections", "rest_api_password": "restapi_password", "restapi_passwd": "restapi_password",
 	} {
-		if got := config.Nearest(name, known); got != want {
+		if got := spelling.Nearest(name, known); got != want {
 			t.Errorf("%s: %q, want %q", name, got, want)
 		}
 	}

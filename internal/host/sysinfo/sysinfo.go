@@ -1,10 +1,13 @@
-package modules
+// Package sysinfo has what Ansible's modules need of a machine beyond modules.Host.
+package sysinfo
 
 import (
 	"context"
 	"net"
 	"net/netip"
 	"time"
+
+	"github.com/pgrun/pgrun/modules"
 )
 
 // Machine gives access to parts of a host that files and requests do not cover. Task modules require it.
@@ -30,7 +33,7 @@ type Capacity struct{ BlockSize, Blocks, FreeBlocks, Inodes, FreeInodes int }
 
 // Inode is a Stat with the file's remaining inode fields.
 type Inode struct {
-	Stat
+	modules.Stat
 	Number, Device, DeviceType, Links uint64
 	Blocks, BlockSize                 int64
 	Accessed                          time.Time

@@ -1,10 +1,11 @@
-package config
+// Package wildcard matches names against shell patterns.
+package wildcard
 
 import "strings"
 
-// Glob reports whether a name matches a pattern with *, ?, [abc], [a-c] and [!abc]. It backtracks only to the last *,
+// Match reports whether a name matches a pattern with *, ?, [abc], [a-c] and [!abc]. It backtracks only to the last *,
 // so no pattern takes exponential time.
-func Glob(pattern, name string) bool {
+func Match(pattern, name string) bool {
 	// star is the index in pattern after the last *; from is the index in name where matching resumed after it
 	star, from := -1, 0
 	p, n := 0, 0

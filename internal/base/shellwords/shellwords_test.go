@@ -1,11 +1,12 @@
-package config_test
+package shellwords_test
 
 import (
 	"path"
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/shellwords"
+	"github.com/pgrun/pgrun/internal/base/wildcard"
 )
 
 func TestWords(t *testing.T) {
@@ -17,17 +18,17 @@ func TestWords(t *testing.T) {
 		"-J u@h:22 $(id) `x`":              "-J|u@h:22|$(id)|`x`",
 		"a#b #c":                           "a#b|#c",
 	} {
-		got, err := config.Words(line)
+		got, err := shellwords.Split(line)
 		if err != nil || strings.Join(got, "|") != want {
 			t.Errorf("%s is %q, %v", line, got, err)
 		}
 	}
 	for _, line := range []string{`a 'b`, `"a\"`, `a\`} {
-		if got, err := config.Words(line); err == nil {
+		if got, err := shellwords.Split(line); err == nil {
 			t.Errorf("%s is %q", line, got)
 		}
 	}
-	got, err := config.WordsBeforeComment(`a#b "#c" # don't`)
+	got, err := shellwords.SplitBeforeComment(`a#b "#c" # don't`)
 	if err != nil || strings.Join(got, "|") != "a#b|#c" {
 		t.Errorf("before a comment: %q, %v", got, err)
 	}
@@ -40,36 +41,9 @@ func TestAssignments(t *testing.T) {
 		`path=C:\\new b='x\y' c=\`:  `path=C:\new|b=x\y|c=\`,
 		`a=x\ y b=\"z\" c="d\\e f"`: `a=x y|b="z"|c=d\e f`,
 	} {
-		if got, err := config.Assignments(line); err != nil || strings.Join(got, "|") != want {
+		if got, err := shellwords.SplitAssignments(line); err != nil || strings.Join(got, "|") != want {
 			t.Errorf("%s is %q, %v", line, got, err)
 		}
-	}
-}
-
-func TestGlob(t *testing.T) {
-	for pattern, names := range map[string]string{ // the first matches, the others do not
-		"db1":        "db1 db db12 xdb1",
-		"*":          "x",
-		"db?":        "db1 db db12",
-		"*.x*.org":   "a.x.x1.org a.x.com .org",
-		"db[!12]":    "db3 db1 db2 db",
-		"db[1-3a]x":  "db2x db4x dbax2 db-x",
-		"db[]a]":     "db] dbb",
-		"db[!]a]":    "dbb db] dba",
-		"db[1":       "db[1 db1",
-		"db[]":       "db[] db",
-		"[a-]":       "- b",
-		"*a*a*a*a*b": strings.Repeat("a", 60) + "b " + strings.Repeat("a", 60),
-		"a**":        "a b",
-	} {
-		for i, name := range strings.Fields(names) {
-			if config.Glob(pattern, name) != (i == 0) {
-				t.Errorf("%s and %s: %v", pattern, name, i != 0)
-			}
-		}
-	}
-	if !config.Glob("", "") || !config.Glob("*", "") || config.Glob("?", "") {
-		t.Error("an empty name is matched by an empty pattern and by * only")
 	}
 }
 
@@ -82,7 +56,7 @@ func FuzzGlob(f *testing.F) {
 			return
 		}
 		want, err := path.Match(pattern, name)
-		if got := config.Glob(pattern, name); err == nil && got != want {
+		if got := wildcard.Match(pattern, name); err == nil && got != want {
 			t.Errorf("%q, %q: %v", pattern, name, got)
 		}
 	})
