@@ -14,6 +14,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 // ClusterAddress returns the address that other cluster members use for the host: the variable "address" if it is set,
@@ -41,8 +42,8 @@ func (i *Inventory) ClusterAddress(h *Host, p *config.Problems) netip.Addr {
 		}
 		why = err.Error() + "; "
 	}
-	if n := h.lookupVar("ansible_host"); n != nil && config.Unrendered(n) != "" {
-		p.Add(i.Files.Pos(n), "ansible_host", "%s", config.Unrendered(n))
+	if n := h.lookupVar("ansible_host"); n != nil && yamlnode.Unrendered(n) != "" {
+		p.Add(i.Files.Pos(n), "ansible_host", "%s", yamlnode.Unrendered(n))
 		return netip.Addr{}
 	}
 	if isGroupKey(h.Name) {
@@ -132,7 +133,7 @@ func (i *Inventory) WhereSet(h *Host, names ...string) (pos config.Pos, name str
 		names = append(names, "ansible_private_key_file")
 	}
 	for _, name := range names {
-		if _, value := config.Get(h.Vars, name); value != nil && !config.IsNull(value) {
+		if _, value := yamlnode.Get(h.Vars, name); value != nil && !yamlnode.IsNull(value) {
 			return i.Files.Pos(value), name
 		}
 	}

@@ -17,6 +17,9 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/inputfile"
+	"github.com/pgrun/pgrun/internal/base/shellwords"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 // Connection describes how to reach a host, based on Ansible's connection variables.
@@ -132,7 +135,7 @@ func (r connReader) readScalar(names ...string) (name string, n *yaml.Node) {
 		r.addProblem(n, name, "one value is expected, not a list or mapping")
 		return name, nil
 	case isUnrendered(n):
-		r.addProblem(n, name, "%s", cmp.Or(config.Unrendered(n), "{{ is not closed: add }}, or write !unsafe before the "+
+		r.addProblem(n, name, "%s", cmp.Or(yamlnode.Unrendered(n), "{{ is not closed: add }}, or write !unsafe before the "+
 			"value"))
 		return name, nil
 	}
@@ -140,7 +143,7 @@ func (r connReader) readScalar(names ...string) (name string, n *yaml.Node) {
 }
 
 func isUnrendered(n *yaml.Node) bool {
-	return config.Unrendered(n) != "" || strings.Contains(n.Value, "{{") && n.ShortTag() == "!!str"
+	return yamlnode.Unrendered(n) != "" || strings.Contains(n.Value, "{{") && n.ShortTag() == "!!str"
 }
 
 // readNonSecret is like readScalar, for a variable that is not a secret.
@@ -222,7 +225,7 @@ func (r connReader) readPath(names ...string) string {
 	if _, err := os.Stat(n.Value); err != nil && r.inv.Files.Pos(n).File != "-e" {
 		dirPath = filepath.Dir(r.inv.Files.Pos(n).File)
 	}
-	return config.Absolute(dirPath, n.Value)
+	return inputfile.Absolute(dirPath, n.Value)
 }
 
 func (r connReader) readArgs(name string) []string {
@@ -230,7 +233,7 @@ func (r connReader) readArgs(name string) []string {
 	if n == nil {
 		return nil
 	}
-	words, err := config.Words(n.Value)
+	words, err := shellwords.Split(n.Value)
 	if err != nil {
 		r.addProblem(n, name, "%v", err)
 	}
@@ -279,7 +282,7 @@ func (r connReader) checkUnsupported() {
 		{"ansible_private_key_passphrase", keys}, {"ansible_ssh_private_key_passphrase", keys},
 		{"ansible_ssh_pkcs11_provider", "load the token into the agent (ssh-add -s)"},
 	} {
-		if key, value := config.Get(r.host.Vars, v[0]); value != nil && !config.IsNull(value) {
+		if key, value := yamlnode.Get(r.host.Vars, v[0]); value != nil && !yamlnode.IsNull(value) {
 			r.addProblem(key, v[0], "is not supported: %s", v[1])
 		}
 	}
@@ -290,7 +293,7 @@ func (r connReader) checkHostKeyVars() {
 	for _, name := range []string{
 		"ansible_host_key_checking", "ansible_ssh_host_key_checking", "ansible_paramiko_host_key_checking",
 	} {
-		key, _ := config.Get(r.host.Vars, name)
+		key, _ := yamlnode.Get(r.host.Vars, name)
 		if check := r.readBool(name); check != nil && !*check {
 			r.addProblem(key, name, "pgrun always checks host keys; remove this variable, and use --accept-new-host-keys for "+
 				"new hosts")

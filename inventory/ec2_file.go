@@ -6,14 +6,16 @@ import (
 	"slices"
 	"strings"
 
+	"gopkg.in/yaml.v3"
+
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/aws"
 	"github.com/pgrun/pgrun/internal/aws/roster"
-	"gopkg.in/yaml.v3"
-
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/spelling"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 var ec2Suffix = regexp.MustCompile(`aws_ec2\.ya?ml$`)
@@ -21,7 +23,7 @@ var ec2Suffix = regexp.MustCompile(`aws_ec2\.ya?ml$`)
 // sourceOf returns the inventory Source for a parsed YAML file. Like Ansible, it recognizes an aws_ec2 file by the file
 // name and the "plugin" key.
 func (l *loader) sourceOf(path string, root *yaml.Node) Source {
-	_, plugin := config.Get(root, "plugin")
+	_, plugin := yamlnode.Get(root, "plugin")
 	if plugin != nil && ec2Suffix.MatchString(path) && strings.TrimPrefix(plugin.Value, "amazon.aws.") == "aws_ec2" {
 		return ec2Source{path: path, root: root, lookup: l.inv.lookup, outages: l.inv.outages}
 	}
@@ -106,7 +108,7 @@ func (f *ec2File) decodeKeys(root *yaml.Node) {
 	}
 	f.decodeHostnames()
 	f.compose, f.groups = f.compileExpressions(f.Compose, "compose"), f.compileExpressions(f.Groups, "groups")
-	_, entries := config.Get(root, "keyed_groups")
+	_, entries := yamlnode.Get(root, "keyed_groups")
 	for at := range f.KeyedGroups {
 		f.decodeKeyed(&f.KeyedGroups[at], entries.Content[at], fmt.Sprintf("keyed_groups[%d]", at))
 	}
@@ -129,8 +131,8 @@ func (f *ec2File) ownKeys(root *yaml.Node) *yaml.Node {
 	for at := 0; at+1 < len(root.Content); at += 2 {
 		key, value := root.Content[at], root.Content[at+1]
 		name := cmp.Or(aliases[key.Value], key.Value)
-		switch other, _ := config.Get(own, name); {
-		case ec2Ignored.MatchString(name), config.IsNull(value) && isEC2List(name):
+		switch other, _ := yamlnode.Get(own, name); {
+		case ec2Ignored.MatchString(name), yamlnode.IsNull(value) && isEC2List(name):
 		case ec2OnlyOff.MatchString(name):
 			var on bool
 			if config.Decode(f.files, value, &on, name, f.problems); on {
@@ -156,7 +158,7 @@ func isEC2List(name string) bool {
 // requiredString decodes a string that must not be null.
 func (f *ec2File) requiredString(n *yaml.Node, path string) (text string, ok bool) {
 	var reported config.Problems
-	if config.Decode(f.files, n, &text, path, &reported); config.IsNull(n) {
+	if config.Decode(f.files, n, &text, path, &reported); yamlnode.IsNull(n) {
 		reported.Add(f.files.Pos(n), path, "a value is missing")
 	}
 	f.problems.Absorb(reported.Err())
@@ -209,7 +211,7 @@ func (f *ec2File) decodeFilters(n *yaml.Node, above string) []aws.Filter {
 			}
 			known := slices.ContainsFunc(roster.States(), func(state string) bool { return roster.Matches(text, state) })
 			if ok && filter.Name == roster.StateFilter && !known {
-				f.addProblem(item, path, "unknown state %q%s", text, config.DidYouMean(text, roster.States()))
+				f.addProblem(item, path, "unknown state %q%s", text, spelling.DidYouMean(text, roster.States()))
 			}
 			filter.Values = append(filter.Values, text)
 		}
@@ -232,7 +234,7 @@ func (f *ec2File) compileExpressions(n *yaml.Node, above string) []expression {
 
 func (f *ec2File) compileExpression(n *yaml.Node, path string, compile func(string) (*jinja.Expression,
 	error)) expression {
-	if n.Kind != yaml.ScalarNode || config.IsNull(n) || config.IsSource(n) {
+	if n.Kind != yaml.ScalarNode || yamlnode.IsNull(n) || config.IsSource(n) {
 		f.addProblem(n, path, "a Jinja expression is expected: write it as a string, in quotes if it begins with { or [")
 		return expression{}
 	}
@@ -249,7 +251,7 @@ func (f *ec2File) decodeKeyed(k *keyedGroup, entry *yaml.Node, path string) {
 		return
 	}
 	k.key = f.compileExpression(k.Key, path+".key", jinja.Compile)
-	if k.Parent != nil && !config.IsNull(k.Parent) {
+	if k.Parent != nil && !yamlnode.IsNull(k.Parent) {
 		k.parent = f.compileExpression(k.Parent, path+".parent_group", jinja.CompileText)
 	}
 	if k.Default != nil && k.TrailingSeparator != nil {

@@ -9,9 +9,9 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 func newMapping(content ...*yaml.Node) *yaml.Node {
@@ -180,7 +180,7 @@ func (k keyedGroup) groupNames(node *yaml.Node) (names []string, err error) {
 	case node.Kind == yaml.SequenceNode:
 	case pythonString(node) == "" && k.Default == nil:
 		return nil, errors.New("the value is empty: set default_value")
-	case !config.IsNull(node) && node.Tag != "!!str" && node.Tag != "!unsafe":
+	case !yamlnode.IsNull(node) && node.Tag != "!!str" && node.Tag != "!unsafe":
 		return nil, fmt.Errorf("the value %s is not a string, list or mapping: add the filter `| string`", node.Value)
 	}
 	for _, item := range value.AsList(node) {

@@ -15,6 +15,8 @@ import (
 	"github.com/pgrun/pgrun/internal/aws"
 	"github.com/pgrun/pgrun/internal/aws/roster"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/spelling"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 // hostname is an entry of hostnames.
@@ -62,7 +64,7 @@ func (f *ec2File) decodeHostnames() {
 			h.prefix = f.namePart(entry.Prefix)
 		} else if word := h.name.word; word != "" && !strings.HasPrefix(word, "tag:") && nameFields()[word] == "" {
 			f.addProblem(entry.Name, "hostnames", "%q is neither tag:KEY nor a field such as private-ip-address%s: it would "+
-				"become the literal name of every instance", word, config.Suggest(word, slices.Sorted(maps.Keys(nameFields()))))
+				"become the literal name of every instance", word, spelling.Suggest(word, slices.Sorted(maps.Keys(nameFields()))))
 		}
 		f.hostnames = append(f.hostnames, h)
 	}
@@ -121,7 +123,7 @@ func (f *ec2File) partOf(part namePart, id string, vars *yaml.Node) string {
 			f.addProblem(part.filters.at, "hostnames", "fails for the instance %s: %v", id, err)
 		}
 	}
-	if values := value.AsList(node); len(values) > 0 && !config.IsNull(values[0]) {
+	if values := value.AsList(node); len(values) > 0 && !yamlnode.IsNull(values[0]) {
 		return values[0].Value
 	}
 	return ""
@@ -132,8 +134,8 @@ func (f *ec2File) partOf(part namePart, id string, vars *yaml.Node) string {
 func (part namePart) lookupValue(vars *yaml.Node) *yaml.Node {
 	keys, tagged := strings.CutPrefix(part.word, "tag:")
 	switch path := nameFields()[part.word]; {
-	case path != "" && config.Has(vars, path):
-		return config.Find(vars, path)
+	case path != "" && yamlnode.Has(vars, path):
+		return yamlnode.Find(vars, path)
 	case path != "":
 		return nil
 	case !tagged:

@@ -39,7 +39,7 @@ func (s ec2Source) Read(ctx context.Context, listing Listing, files *config.File
 	}
 	if f.problems.Count() > 0 {
 		y.Groups = nil
-	} else if len(y.Machines) == 0 && listing != Unlisted && len(s.lookup.Gaps()) == 0 {
+	} else if len(y.Machines) == 0 && listing != Unlisted && !s.lookup.HasGaps() {
 		f.addWarning(f.Filters, "", "EC2 lists no instance for this file: check the \"regions\" and \"filters\" options, "+
 			"and the AWS account")
 	}

@@ -8,6 +8,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/shellwords"
 )
 
 // readExtraVars reads the variables given with -e.
@@ -40,7 +41,7 @@ func (l *loader) readExtraVars(extra []string) {
 
 // parseAssignments parses name=value pairs, in which quotes protect spaces. All values are strings.
 func (l *loader) parseAssignments(text string) *yaml.Node {
-	words, err := config.Assignments(text)
+	words, err := shellwords.SplitAssignments(text)
 	if err != nil {
 		l.problems.Add(config.Pos{File: "-e"}, "", "%v", err)
 		return nil

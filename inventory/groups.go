@@ -13,6 +13,8 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/spelling"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 var (
@@ -36,12 +38,12 @@ func (l *loader) ensureGroup(name string, pos config.Pos) *group {
 
 // readGroup reads a group's definition. It returns nil if the definition is invalid.
 func (l *loader) readGroup(key, body *yaml.Node, above string) *group {
-	path := config.JoinPath(above, key.Value)
+	path := yamlnode.JoinPath(above, key.Value)
 	if !groupName.MatchString(key.Value) {
 		l.addFatal(key, above, "%q is not a valid group name: use only letters, digits, _ . and -", key.Value)
 		return nil
 	}
-	if !config.IsNull(body) && body.Kind != yaml.MappingNode {
+	if !yamlnode.IsNull(body) && body.Kind != yaml.MappingNode {
 		l.addFatal(body, path, "a group must be a mapping with the keys hosts, children and vars")
 		return nil
 	}
@@ -61,7 +63,7 @@ func (l *loader) readGroupKey(g *group, key, body *yaml.Node, path string) {
 	}
 	path += "." + key.Value
 	switch {
-	case config.IsNull(body):
+	case yamlnode.IsNull(body):
 		return
 	case body.Kind == yaml.ScalarNode && key.Value != "vars":
 		// As in Ansible, a single name counts as a mapping with one key.
@@ -90,7 +92,7 @@ func (l *loader) readGroupKey(g *group, key, body *yaml.Node, path string) {
 
 // readPriority reads ansible_group_priority from a group's variables.
 func (l *loader) readPriority(g *group, vars *yaml.Node) {
-	_, value := config.Get(vars, "ansible_group_priority")
+	_, value := yamlnode.Get(vars, "ansible_group_priority")
 	if value == nil {
 		return
 	}
@@ -147,7 +149,7 @@ func (l *loader) readHosts(g *group, key, vars *yaml.Node, path string) {
 	if !ok {
 		return
 	}
-	if !config.IsNull(vars) && vars.Kind != yaml.MappingNode {
+	if !yamlnode.IsNull(vars) && vars.Kind != yaml.MappingNode {
 		l.addFatal(vars, path+"."+key.Value, "the variables of a host must be a mapping (name: value)")
 		return
 	}
@@ -224,7 +226,7 @@ func (l *loader) portVar(key *yaml.Node, port string) *yaml.Node {
 func unknownPart(g *group, key, body *yaml.Node, known []string) string {
 	if body.Kind == yaml.MappingNode {
 		for _, part := range known {
-			if k, _ := config.Get(body, part); k != nil && config.Nearest(key.Value, known) == "" {
+			if k, _ := yamlnode.Get(body, part); k != nil && spelling.Nearest(key.Value, known) == "" {
 				return " (a group?): groups belong below \"children\""
 			}
 		}
@@ -232,7 +234,7 @@ func unknownPart(g *group, key, body *yaml.Node, known []string) string {
 	if strings.HasPrefix(key.Value, "ansible_") || key.Value == "address" {
 		return ": " + g.name + " is a group here: write a host below \"hosts\", and the variables of a group below \"vars\""
 	}
-	return config.DidYouMean(key.Value, known) + ": variables belong below \"vars\""
+	return spelling.DidYouMean(key.Value, known) + ": variables belong below \"vars\""
 }
 
 // finishGroups makes the top-level groups children of "all", updates the group "ungrouped", computes the depths, and

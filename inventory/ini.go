@@ -14,6 +14,8 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/spelling"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 var (
@@ -120,7 +122,7 @@ func (r *iniReader) readHeader(group, part string, last int) {
 		part = "hosts"
 	case "hosts", "children":
 	default:
-		r.addProblem(last, "unknown kind of section %q%s", part, config.DidYouMean(part, []string{"vars", "children"}))
+		r.addProblem(last, "unknown kind of section %q%s", part, spelling.DidYouMean(part, []string{"vars", "children"}))
 	}
 	r.openSection(group, part, last)
 	r.defined[group] = true
@@ -167,8 +169,8 @@ func (r *iniReader) readVariable(line string) {
 func (r *iniReader) setVariable(vars *yaml.Node, name string, last int, n *yaml.Node) {
 	key := value.Text(name)
 	key.Style = 0
-	if earlier, _ := config.Get(vars, name); earlier != nil {
-		vars.Content = config.Without(vars, name).Content
+	if earlier, _ := yamlnode.Get(vars, name); earlier != nil {
+		vars.Content = yamlnode.Without(vars, name).Content
 	}
 	vars.Content = append(vars.Content, r.placeAt(key, last), n)
 }

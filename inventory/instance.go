@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 // Instance is the cloud machine that a source found for a host.
@@ -54,7 +55,7 @@ func (h *Host) withFacts() *Host {
 	}
 	shown := *h
 	shown.layers = append([]layer{{"instance " + h.Instance.ID, h.machine.Facts}}, h.withoutFacts(h.layers)...)
-	shown.Vars = config.Merger{}.Merge(h.machine.Facts, h.Vars)
+	shown.Vars = yamlnode.Merger{}.Merge(h.machine.Facts, h.Vars)
 	return &shown
 }
 

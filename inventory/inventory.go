@@ -10,6 +10,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/variables"
 	"github.com/pgrun/pgrun/internal/aws"
 	"github.com/pgrun/pgrun/internal/aws/roster"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 // Host is a host with its merged variables.
@@ -35,7 +36,7 @@ func (h *Host) Pos() config.Pos { return h.pos }
 // Section returns a top-level variable of the host, such as a role's settings, or nil. Templates are rendered without
 // fetching secrets. A template that fails is left as written, and config.Decode reports the reason.
 func (h *Host) Section(name string) *yaml.Node {
-	_, value := config.Get(h.Vars, name)
+	_, value := yamlnode.Get(h.Vars, name)
 	if value == nil || h.inv == nil || h.inv.templates.written[name] == nil || !holdsTemplate(value) {
 		return value
 	}
@@ -44,7 +45,7 @@ func (h *Host) Section(name string) *yaml.Node {
 
 // lookupVar returns a variable, or nil if it has no value.
 func (h *Host) lookupVar(name string) *yaml.Node {
-	if value := h.Section(name); value != nil && !config.IsNull(value) && !variables.IsOmit(value) {
+	if value := h.Section(name); value != nil && !yamlnode.IsNull(value) && !variables.IsOmit(value) {
 		return value
 	}
 	return nil
@@ -161,7 +162,13 @@ type Options struct {
 	Vault config.Vault // decrypts files and !vault values; nil: there is no password
 
 	// Lookup is for pgrun's own commands. With it, a region that cannot be listed is no error.
-	Lookup *roster.Lookup
+	Lookup Lookup
+}
+
+// Lookup records the regions that could not be listed. Only pgrun's own commands make one.
+type Lookup interface {
+	// HasGaps reports whether the list of any region is missing.
+	HasGaps() bool
 }
 
 // LoadWith is like LoadBeside, with more options and a context for the sources that query a cloud.
@@ -172,8 +179,8 @@ func LoadWith(ctx context.Context, o Options, p *config.Problems) *Inventory {
 	}
 	l.inv.local, l.inv.localDefault = o.Local, o.ConnectsLocally
 	l.inv.Files.UseVault(o.Vault)
-	if l.inv.lookup = o.Lookup; o.Lookup != nil {
-		l.inv.outages = &o.Lookup.Outages
+	if l.inv.lookup = roster.LookupOf(o.Lookup); l.inv.lookup != nil {
+		l.inv.outages = &l.inv.lookup.Outages
 	}
 	if len(o.Paths)+len(o.Sources) == 0 {
 		p.Add(config.Pos{}, "", "no inventory is given: name it with -i inventory.yml")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 // List writes the same output as ansible-inventory --list: the groups and the host variables. Like Ansible, it replaces
@@ -90,7 +91,7 @@ func ansibleValue(n *yaml.Node) any {
 		return list
 	}
 	switch {
-	case config.IsVault(n):
+	case yamlnode.IsVault(n):
 		return map[string]any{"__ansible_vault": n.Value}
 	case !strings.HasPrefix(n.ShortTag(), "!!"):
 		return hiddenSource

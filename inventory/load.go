@@ -14,7 +14,9 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/vault"
 	"github.com/pgrun/pgrun/internal/aws"
+	"github.com/pgrun/pgrun/internal/base/inputfile"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 // maxDirDepth limits directory nesting, because a symlink may point to a parent directory.
@@ -25,7 +27,7 @@ type loader struct {
 	problems *config.Problems
 	sources  []Source
 	files    int // how many sources are files
-	merged   config.Merger
+	merged   yamlnode.Merger
 	listings int  // see maxListings
 	exceeded bool // a limit was exceeded
 
@@ -39,7 +41,7 @@ func newLoader(paths []string, p *config.Problems) *loader {
 	inv.working, _ = os.Getwd() // without it, paths stay relative
 	inv.outages = &aws.Outages{Warn: func(text string) { p.Warn(config.Pos{}, "", "%s", text) }}
 	inv.useStores()
-	l := &loader{inv: inv, problems: p, merged: config.Merger{}}
+	l := &loader{inv: inv, problems: p, merged: yamlnode.Merger{}}
 	l.checkScript = func(path string) error { return config.NewTrust().CheckProgram(path) }
 	l.ensureGroup("all", config.Pos{})
 	l.ensureGroup("ungrouped", config.Pos{})
@@ -111,7 +113,7 @@ func (l *loader) readRoot(root *yaml.Node) {
 		l.addFatal(root, "", "an inventory is a mapping of groups: all: {hosts: ..., children: ..., vars: ...}")
 		return
 	}
-	if key, _ := config.Get(root, "plugin"); key != nil {
+	if key, _ := yamlnode.Get(root, "plugin"); key != nil {
 		l.addFatal(key, "", "inventory plugins are not run, except amazon.aws.aws_ec2 in a file whose name ends in "+
 			"aws_ec2.yml: use such a file, or list the hosts")
 		return
@@ -152,7 +154,7 @@ func (l *loader) otherThanYAML(path string, info os.FileInfo, named bool) Source
 	if head := headOf(path); bytes.HasPrefix(head, []byte("#!")) || executable && isBinary(head) {
 		return script{path: path, executable: executable, check: l.checkScript}
 	}
-	text, err := config.ReadFile(path)
+	text, err := inputfile.ReadText(path)
 	if vault.IsEncrypted(text) {
 		text, _, err = l.inv.Files.ReadPlain(path)
 	}

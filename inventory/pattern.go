@@ -7,7 +7,10 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/inputfile"
+	"github.com/pgrun/pgrun/internal/base/spelling"
+	"github.com/pgrun/pgrun/internal/base/wildcard"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 var subscript = regexp.MustCompile(`^(.+)\[(?:(-?\d+)|(\d+)[:-](\d*))\]$`)
@@ -94,7 +97,7 @@ func (i *Inventory) mayLack(name string) bool {
 func compileMatcher(expression string) (func(string) bool, error) {
 	regex, ok := strings.CutPrefix(expression, "~")
 	if !ok {
-		return func(name string) bool { return config.Glob(expression, name) }, nil
+		return func(name string) bool { return wildcard.Match(expression, name) }, nil
 	}
 	compiled, err := regexp.Compile("^(?:" + regex + ")")
 	if err != nil {
@@ -105,7 +108,7 @@ func compileMatcher(expression string) (func(string) bool, error) {
 
 // suggestName returns a hint for a pattern that matches nothing.
 func (i *Inventory) suggestName(expression string) string {
-	if near := config.Suggest(expression, i.allNames()); near != "" {
+	if near := spelling.Suggest(expression, i.allNames()); near != "" {
 		return near
 	}
 	groups := []string{"all"}
@@ -204,7 +207,7 @@ func (i *Inventory) Limit(pattern string) ([]*Host, error) {
 			all = append(all, term)
 			continue
 		}
-		text, err := config.ReadFile(path)
+		text, err := inputfile.ReadText(path)
 		if err != nil {
 			return nil, fmt.Errorf("limit %q: %s: %w", pattern, path, err)
 		}
@@ -231,7 +234,7 @@ func (i *Inventory) Limit(pattern string) ([]*Host, error) {
 // listClusterHosts returns the hosts whose cluster.name is set to name.
 func (i *Inventory) listClusterHosts(name string) []*Host {
 	return slices.DeleteFunc(slices.Clone(i.Hosts), func(h *Host) bool {
-		_, own := config.Get(h.Section("cluster"), "name")
+		_, own := yamlnode.Get(h.Section("cluster"), "name")
 		return own == nil || own.Value != name
 	})
 }

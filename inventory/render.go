@@ -16,6 +16,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 // maxRendered limits how many values templates may add to a section, because nested variables can grow exponentially.
@@ -66,7 +67,7 @@ func (i *Inventory) newRenderer(h *Host) *renderer {
 func (r *renderer) renderNode(n *yaml.Node) *yaml.Node {
 	r.count += len(r.open) * len(n.Content)
 	switch {
-	case config.IsTemplate(n):
+	case yamlnode.IsTemplate(n):
 		return r.renderTemplate(n)
 	case !holdsTemplate(n):
 		return n
@@ -110,11 +111,11 @@ func (r *renderer) renderTemplate(n *yaml.Node) *yaml.Node {
 	}
 	if err != nil {
 		failed := *n
-		config.MarkUnrendered(&failed, r.errorMessage(n, err))
+		yamlnode.MarkUnrendered(&failed, r.errorMessage(n, err))
 		return r.internNode(&failed, n, n)
 	}
 	marked := *made
-	config.MarkRendered(&marked, n)
+	yamlnode.MarkRendered(&marked, n)
 	return r.internNode(&marked, n, place)
 }
 
@@ -155,8 +156,8 @@ func (r *renderer) resolveReference(n *yaml.Node, depth int) *yaml.Node {
 		if at == nil || variables.IsSource(at) {
 			return nil
 		}
-		if at.Kind == yaml.SequenceNode && config.Has(at, "["+step+"]") {
-			at = r.followReference(config.Find(at, "["+step+"]"), depth)
+		if at.Kind == yaml.SequenceNode && yamlnode.Has(at, "["+step+"]") {
+			at = r.followReference(yamlnode.Find(at, "["+step+"]"), depth)
 			continue
 		}
 		at = r.followReference(value.Get(at, step), depth)

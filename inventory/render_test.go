@@ -7,10 +7,12 @@ import (
 	"strings"
 	"testing"
 
+	"gopkg.in/yaml.v3"
+
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 	"github.com/pgrun/pgrun/inventory"
-	"gopkg.in/yaml.v3"
 )
 
 type login struct {
@@ -205,7 +207,7 @@ db: {hosts: {db1.example.org: {m: {b: 2}, role: {b: 2}}, db2: }}`, "n=1")
 	inv.Sections = []string{"role"}
 	one, two := inv.TaskVars(inv.Hosts[0]), inv.TaskVars(inv.Hosts[1])
 	magic := value.Only(one.Magic, func(name string) bool { return !strings.Contains(name, "_dir") })
-	got := string(value.JSON(value.Join(one.Own, one.Extra, config.Without(magic, "inventory_file"))))
+	got := string(value.JSON(value.Join(one.Own, one.Extra, yamlnode.Without(magic, "inventory_file"))))
 	want := `{"m":{"b":2},"role":{"a":1,"b":2},"flag":true,"n":"1","inventory_hostname":"db1.example.org",` +
 		`"inventory_hostname_short":"db1","group_names":["db"],` +
 		`"groups":{"all":["db1.example.org","db2"],"ungrouped":[],"db":["db1.example.org","db2"]}}`

@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"strings"
 
+	"gopkg.in/yaml.v3"
+
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/value"
-	"gopkg.in/yaml.v3"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 // script is the source for an executable inventory.
@@ -48,7 +50,7 @@ func (s script) readGroups(ctx context.Context, listing Listing) (*yaml.Node, er
 		return nil, err
 	}
 	root, hosts := newMapping(), []*yaml.Node{}
-	for name, body := range value.Pairs(config.Without(list, "_meta")) {
+	for name, body := range value.Pairs(yamlnode.Without(list, "_meta")) {
 		group := scriptGroup(name, body)
 		root.Content = append(root.Content, name, group)
 		hosts = append(hosts, value.Get(group, "hosts"))

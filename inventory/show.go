@@ -13,6 +13,10 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/quote"
+	"github.com/pgrun/pgrun/internal/base/redact"
+	"github.com/pgrun/pgrun/internal/base/spelling"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 // WriteHost writes a host's variables as YAML, as roles and tasks get them: only Sections are merged key by key, or all
@@ -36,7 +40,7 @@ func (i *Inventory) isMerged(name string) bool {
 // findSettings returns the values that a host's layers give to a variable, by rising precedence.
 func (h *Host) findSettings(name string) (values []*yaml.Node) {
 	for _, layer := range h.layers {
-		if _, n := config.Get(layer.node, name); n != nil {
+		if _, n := yamlnode.Get(layer.node, name); n != nil {
 			values = append(values, n)
 		}
 	}
@@ -91,7 +95,7 @@ func (i *Inventory) Explain(w io.Writer, h *Host) error {
 			over = true
 		}
 	}
-	_, err := io.WriteString(w, config.Printable(text.String()))
+	_, err := io.WriteString(w, quote.Printable(text.String()))
 	return err
 }
 
@@ -122,7 +126,7 @@ func leafPaths(n *yaml.Node, path []string) [][]string {
 // nodeAt returns the node at a key path, or nil if there is none.
 func nodeAt(n *yaml.Node, path []string) *yaml.Node {
 	for _, name := range path {
-		_, n = config.Get(n, name)
+		_, n = yamlnode.Get(n, name)
 	}
 	return n
 }
@@ -130,7 +134,7 @@ func nodeAt(n *yaml.Node, path []string) *yaml.Node {
 // formatInline formats a value on one line.
 func formatInline(path []string, n *yaml.Node) string {
 	made := displayCopy(n)
-	if slices.ContainsFunc(path, config.SoundsSecret) {
+	if slices.ContainsFunc(path, redact.SoundsSecret) {
 		made = hideValues(n)
 	}
 	setFlowStyle(made)
@@ -156,11 +160,11 @@ func setFlowStyle(n *yaml.Node) {
 // displayCopy copies a node without comments and with secrets hidden.
 func displayCopy(n *yaml.Node) *yaml.Node {
 	made := &yaml.Node{Kind: n.Kind, Tag: n.Tag, Value: n.Value, Style: n.Style}
-	if config.IsNull(n) {
+	if yamlnode.IsNull(n) {
 		made.Value = "null" // in a flow mapping the encoder would write ''
 	}
 	for at, child := range n.Content {
-		if n.Kind == yaml.MappingNode && at%2 == 1 && config.SoundsSecret(n.Content[at-1].Value) {
+		if n.Kind == yaml.MappingNode && at%2 == 1 && redact.SoundsSecret(n.Content[at-1].Value) {
 			made.Content = append(made.Content, hideValues(child))
 			continue
 		}
@@ -172,7 +176,7 @@ func displayCopy(n *yaml.Node) *yaml.Node {
 // hideValues hides all values in a node, but keeps secret sources such as !env NAME.
 func hideValues(n *yaml.Node) *yaml.Node {
 	switch {
-	case config.IsSource(n), config.IsNull(n), n.Kind == yaml.ScalarNode && n.Value == "":
+	case config.IsSource(n), yamlnode.IsNull(n), n.Kind == yaml.ScalarNode && n.Value == "":
 		return displayCopy(n)
 	case n.Kind == yaml.ScalarNode:
 		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: "***"}
@@ -196,7 +200,7 @@ func (i *Inventory) GraphOf(w io.Writer, name string) error {
 	top := i.byName[name]
 	if top == nil {
 		return fmt.Errorf("the inventory has no group %q%s", name,
-			config.DidYouMean(name, slices.Collect(maps.Keys(i.byName))))
+			spelling.DidYouMean(name, slices.Collect(maps.Keys(i.byName))))
 	}
 	var text strings.Builder
 	var draw func(g *group, depth int)

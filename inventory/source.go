@@ -11,8 +11,8 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/aws"
-	"github.com/pgrun/pgrun/internal/aws/roster"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 // Listing controls how a cloud source finds its hosts.
@@ -72,7 +72,7 @@ func (i *Inventory) Dynamic() bool { return i.dynamic }
 func (i *Inventory) Stale() bool { return i.stale }
 
 // Lookup returns Options.Lookup.
-func (i *Inventory) Lookup() *roster.Lookup { return i.lookup }
+func (i *Inventory) Lookup() Lookup { return i.lookup }
 
 // Regions returns the regions of the aws_ec2 files, in order. A file without a "regions" option contributes all regions
 // that EC2 returned. In Unlisted mode, EC2 is not queried and such a file contributes none.
@@ -177,7 +177,7 @@ func (i *Inventory) useStores() {
 		if i.unlisted { // in this mode only certificates are fetched, and their values are not used
 			return name, nil
 		}
-		if tag == config.TagSSM {
+		if tag == yamlnode.TagSSM {
 			return stores.Parameter(ctx, name)
 		}
 		return stores.Secret(ctx, name)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/inputfile"
 )
 
 // TaskVars are a host's variables as tasks and templates see them. Each field is a mapping of typed nodes, whose
@@ -89,7 +90,7 @@ func (i *Inventory) magicVars(h *Host) *yaml.Node {
 }
 
 func (i *Inventory) absPath(path string) string {
-	return filepath.Clean(config.Absolute(i.working, path))
+	return filepath.Clean(inputfile.Absolute(i.working, path))
 }
 
 // hostsByGroup returns the value of the magic variable "groups".

@@ -4,11 +4,12 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/pgrun/pgrun/config"
+	"gopkg.in/yaml.v3"
+
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
-	"gopkg.in/yaml.v3"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 // templates holds an inventory's templates and caches their results.
@@ -38,7 +39,7 @@ func newTemplates() *templates {
 
 // eachTemplate visits the templates in a node. It skips keys and secret sources.
 func eachTemplate(n *yaml.Node, visit func(*yaml.Node)) {
-	if config.IsTemplate(n) {
+	if yamlnode.IsTemplate(n) {
 		visit(n)
 	}
 	if len(n.Content) == 0 || variables.IsSource(n) {
@@ -121,7 +122,7 @@ func (i *Inventory) withoutTemplates(n *yaml.Node) *yaml.Node {
 		switch {
 		case n.Kind == yaml.MappingNode && at%2 == 0:
 			made.Content = append(made.Content, child)
-		case n.Kind == yaml.MappingNode || !config.IsTemplate(child):
+		case n.Kind == yaml.MappingNode || !yamlnode.IsTemplate(child):
 			made.Content = append(made.Content, i.withoutTemplates(child))
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/spelling"
 )
 
 // checkGroups reports group names that look like mistakes for a group that the roles use, such as "postgre" for
@@ -163,7 +164,8 @@ func (i *Inventory) checkStrays(p *config.Problems, refuse bool) {
 		} else if i.unlisted || i.dynamic && i.broken {
 			continue // the group or host may exist in the cloud
 		}
-		report(config.Pos{File: s.path}, "", "no %s is called %q%s", s.kind, s.name, config.DidYouMean(s.name, names[s.kind]))
+		report(config.Pos{File: s.path}, "", "no %s is called %q%s", s.kind, s.name,
+			spelling.DidYouMean(s.name, names[s.kind]))
 	}
 }
 

@@ -11,6 +11,8 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/spelling"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 // The slips in this file are warnings, since each can also be meant: an inventory may be shared with other tools.
@@ -99,7 +101,7 @@ func (c checker) findSectionWithKeys(name string, n *yaml.Node) string {
 		}
 		switch {
 		case matches*2 <= len(n.Content)/2:
-		case config.Distance(name, section) <= 1:
+		case spelling.Distance(name, section) <= 1:
 			return section
 		case evidence >= 2 && matches > maxMatches:
 			best, maxMatches = section, matches
@@ -131,7 +133,7 @@ func (c checker) warnOfCurlyQuotes(n *yaml.Node, path string) {
 	switch n.Kind {
 	case yaml.MappingNode:
 		for key, inner := range value.Pairs(n) {
-			c.warnOfCurlyQuotes(inner, config.JoinPath(path, key.Value))
+			c.warnOfCurlyQuotes(inner, yamlnode.JoinPath(path, key.Value))
 		}
 	case yaml.SequenceNode:
 		for _, item := range n.Content {
@@ -161,7 +163,7 @@ func (i *Inventory) warnOfMergedClusters(p *config.Problems) {
 	var namings []clusterNaming // by rising precedence
 	add := func(l layer, root string) {
 		n := nodeAt(l.node, []string{"cluster", "name"})
-		if n == nil || n.Kind != yaml.ScalarNode || config.IsNull(n) {
+		if n == nil || n.Kind != yaml.ScalarNode || yamlnode.IsNull(n) {
 			return
 		}
 		naming := clusterNaming{name: n.Value, pos: i.Files.Pos(n), dir: root}

@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/spelling"
 )
 
 // CheckKeys reports likely typos in the names of variables, groups and variable files. The "known" argument lists the
@@ -105,13 +106,13 @@ func (c checker) findMeant(name string, pos config.Pos) string {
 	if pos.File != "-e" || c.inv.tasked != nil { // tasks may read any variable
 		return findTypoTarget(name, c.known)
 	}
-	return cmp.Or(config.Nearest(name, c.inv.parameters), findTypoTarget(name, c.known))
+	return cmp.Or(spelling.Nearest(name, c.inv.parameters), findTypoTarget(name, c.known))
 }
 
 // explainExtra returns the end of the message about a variable of -e that nothing reads.
 func (c checker) explainExtra(name string) string {
 	if len(c.inv.parameters) == 0 {
-		return config.Suggest(name, c.known) + ": no role reads it"
+		return spelling.Suggest(name, c.known) + ": no role reads it"
 	}
 	return `: no role reads it, and the playbook takes only "` + strings.Join(c.inv.parameters, `", "`) + `"`
 }
@@ -178,7 +179,7 @@ func explainTypo(name string, known []string, p *config.Problems) {
 	if slices.Contains(all, name) {
 		return
 	}
-	switch near := config.Nearest(name, all); near {
+	switch near := spelling.Nearest(name, all); near {
 	case "":
 	case "ansible_host", "ansible_ssh_host":
 		p.Explain("address")
@@ -262,8 +263,8 @@ var interpreter = regexp.MustCompile(`^ansible_\w+_interpreter$`)
 
 // findTypoTarget returns the known name that a mistyped name was meant to be, or "".
 func findTypoTarget(name string, known []string) string {
-	// A match causes an error, so this is stricter than config.Nearest. It allows one edit, or two in a long name. A name
-	// of up to three letters allows none, because too many words are one edit away.
+	// A match causes an error, so this is stricter than spelling.Nearest. It allows one edit, or two in a long name. A
+	// name of up to three letters allows none, because too many words are one edit away.
 	written := normalizeName(name)
 	best, lowest := "", 3
 	for _, candidate := range known {
@@ -271,7 +272,7 @@ func findTypoTarget(name string, known []string) string {
 		if written == right {
 			return candidate
 		}
-		if edits := config.Distance(written, right); edits < lowest && edits <= allowedEdits(name, candidate) {
+		if edits := spelling.Distance(written, right); edits < lowest && edits <= allowedEdits(name, candidate) {
 			best, lowest = candidate, edits
 		}
 	}

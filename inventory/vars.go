@@ -11,6 +11,8 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/inputfile"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 // varsRoots returns the directories that may contain group_vars and host_vars, lowest precedence first: the directory
@@ -66,7 +68,7 @@ func (l *loader) varsDir(dirPath, name string) varsDir {
 }
 
 func (l *loader) reportUnreadable(path string, err error) {
-	l.problems.Add(config.Pos{File: path}, "", "%v", config.Reason(err))
+	l.problems.Add(config.Pos{File: path}, "", "%v", inputfile.Reason(err))
 }
 
 func (l *loader) groupVars(dirs []string) {
@@ -76,7 +78,7 @@ func (l *loader) groupVars(dirs []string) {
 			var layers []layer
 			for _, n := range l.varsFiles(dir, g.name, func() []*Host { return l.inv.inheritingHosts(g) }) {
 				layers = append(layers, layer{"group_vars of " + g.name, n})
-				if key, _ := config.Get(n, "ansible_group_priority"); key != nil {
+				if key, _ := yamlnode.Get(n, "ansible_group_priority"); key != nil {
 					l.addProblem(key, "", "ansible_group_priority has an effect only below \"vars\" in the inventory file")
 				}
 			}

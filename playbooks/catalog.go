@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/spelling"
 )
 
 // Catalog lists the roles that playbooks may use, in registry order.
@@ -67,12 +68,13 @@ func (c Catalog) validateEntry(play Play, entry RoleEntry, p *config.Problems) {
 	action, found := c.Action(entry)
 	switch {
 	case !known:
-		p.Add(entry.Pos, "roles", "unknown role %q%s", entry.Role, config.DidYouMean(entry.Role, names))
+		p.Add(entry.Pos, "roles", "unknown role %q%s", entry.Role, spelling.DidYouMean(entry.Role, names))
 	case entry.Action == "":
 	case len(actions) == 0:
 		p.Add(entry.ActionPos, "roles", "role %s has no actions", entry.Role)
 	case !found:
-		p.Add(entry.ActionPos, "roles", "role %s has no action %q%s", entry.Role, entry.Action, config.DidYouMean(entry.Action, actions))
+		p.Add(entry.ActionPos, "roles", "role %s has no action %q%s", entry.Role, entry.Action,
+			spelling.DidYouMean(entry.Action, actions))
 	case action.OneByOne && !play.Serial.isOneByOne():
 		p.Add(play.SerialPos, "serial", "%s %s always runs one host at a time; "+
 			"remove \"serial\" from the play", entry.Role, entry.Action)
@@ -92,7 +94,7 @@ func (c Catalog) validateWith(entry RoleEntry, p *config.Problems) {
 	a, found := c.Action(entry)
 	for _, name := range entry.With {
 		if found && !slices.Contains(a.Takes, name) {
-			p.Add(entry.WithPos, "with", "%s takes no variable %q%s", entry, name, config.DidYouMean(name, a.Takes))
+			p.Add(entry.WithPos, "with", "%s takes no variable %q%s", entry, name, spelling.DidYouMean(name, a.Takes))
 		}
 	}
 }

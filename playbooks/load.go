@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/taskload"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/spelling"
 )
 
 // Limits on plays and imports, because nested imports can grow exponentially.
@@ -130,7 +131,8 @@ func (l *loader) reportMissing(s source, from config.Pos) {
 	switch {
 	case near == base:
 		hint = "; to use the built-in playbook, omit the directory: " + base
-	case file != "" && config.Distance(base, filepath.Base(file)) <= config.Distance(base, near), file != "" && near == "":
+	case file != "" && spelling.Distance(base, filepath.Base(file)) <= spelling.Distance(base, near),
+		file != "" && near == "":
 		hint = " (did you mean " + filepath.Join(filepath.Dir(s.written), filepath.Base(file)) + "?)"
 	case near != "":
 		hint = " (did you mean the built-in " + near + "?)"
@@ -147,8 +149,8 @@ func nearestPlaybook(name string, paths []string) string {
 	}
 	stems := lists.Map(paths, stem)
 	// Names are short, and a wrong guess such as site.yml for pitr.yml would do harm if it were followed.
-	near := config.Nearest(stem(name), stems)
-	if near != "" && 3*config.Distance(strings.ToLower(stem(name)), strings.ToLower(near)) <= len(stem(name)) {
+	near := spelling.Nearest(stem(name), stems)
+	if near != "" && 3*spelling.Distance(strings.ToLower(stem(name)), strings.ToLower(near)) <= len(stem(name)) {
 		return paths[slices.Index(stems, near)]
 	}
 	words := split(stem(name))

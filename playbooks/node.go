@@ -5,8 +5,10 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/pgrun/pgrun/config"
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/base/spelling"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 // pair is a key of a mapping and its value.
@@ -46,15 +48,15 @@ func (l *loader) knownPairs(n *yaml.Node, path string, known []string, refused f
 
 func (l *loader) unknownKey(key *yaml.Node, path string, known []string, refused func(string) string) {
 	if why := refused(key.Value); why != "" {
-		l.addProblem(key, config.JoinPath(path, key.Value), "%s", why)
+		l.addProblem(key, yamlnode.JoinPath(path, key.Value), "%s", why)
 		return
 	}
-	l.addProblem(key, path, "unknown key %q%s", key.Value, config.DidYouMean(key.Value, known))
+	l.addProblem(key, path, "unknown key %q%s", key.Value, spelling.DidYouMean(key.Value, known))
 }
 
 // readString returns a scalar's value, and whether it is valid.
 func (l *loader) readString(n *yaml.Node, path, what string) (string, bool) {
-	if n.Kind != yaml.ScalarNode || config.IsNull(n) || strings.TrimSpace(n.Value) == "" {
+	if n.Kind != yaml.ScalarNode || yamlnode.IsNull(n) || strings.TrimSpace(n.Value) == "" {
 		l.addProblem(n, path, "must be %s", what)
 		return "", false
 	}

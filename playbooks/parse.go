@@ -9,9 +9,10 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/taskload"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 // parsePlaybook adds the plays of a source.
@@ -163,7 +164,7 @@ func (l *loader) readTags(n *yaml.Node, path string) []string {
 		return nil
 	}
 	for _, tag := range l.readStrings(n, path, "a tag") {
-		tags = append(tags, SplitTags(tag.text)...)
+		tags = append(tags, tasks.SplitTags(tag.text)...)
 	}
 	return tags
 }
@@ -307,19 +308,19 @@ func (l *loader) roleKeys(entry *RoleEntry, known []pair, path string) {
 	for _, p := range known {
 		switch p.name {
 		case "role":
-			entry.Role, _ = l.readString(p.value, config.JoinPath(path, "role"), "the name of a role")
+			entry.Role, _ = l.readString(p.value, yamlnode.JoinPath(path, "role"), "the name of a role")
 			entry.Pos = l.files.Pos(p.value)
 		case "action":
-			entry.Action, _ = l.readString(p.value, config.JoinPath(path, "action"),
+			entry.Action, _ = l.readString(p.value, yamlnode.JoinPath(path, "action"),
 				"the name of an action; leave it out to apply the role")
 			entry.ActionPos = l.files.Pos(p.value)
 		case "with":
-			for _, parameter := range l.readStrings(p.value, config.JoinPath(path, "with"), "a variable of the action") {
+			for _, parameter := range l.readStrings(p.value, yamlnode.JoinPath(path, "with"), "a variable of the action") {
 				entry.With = append(entry.With, parameter.text)
 			}
 			entry.WithPos = l.files.Pos(p.value)
 		case "tags":
-			entry.Tags = append(entry.Tags, l.readTags(p.value, config.JoinPath(path, "tags"))...)
+			entry.Tags = append(entry.Tags, l.readTags(p.value, yamlnode.JoinPath(path, "tags"))...)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/spelling"
 )
 
 // applyPhase is the phase in which every role brings its hosts to the desired state.
@@ -123,7 +124,8 @@ func (c Catalog) validatePhase(play Play, phase RoleEntry, p *config.Problems) {
 	slices.Sort(actions)
 	switch {
 	case !known:
-		p.Add(phase.ActionPos, "roles", "no role has an action %q%s", phase.Action, config.DidYouMean(phase.Action, slices.Compact(actions)))
+		p.Add(phase.ActionPos, "roles", "no role has an action %q%s", phase.Action,
+			spelling.DidYouMean(phase.Action, slices.Compact(actions)))
 	case !play.hasSingleEntry():
 		p.Add(phase.ActionPos, "roles", "an action without a role runs for every role that has the action; "+
 			"give the action a play of its own, or name the role")
@@ -134,7 +136,7 @@ func (c Catalog) validatePhase(play Play, phase RoleEntry, p *config.Problems) {
 	for _, name := range phase.With {
 		// A library's registry may lack the role whose variable a built-in playbook names.
 		if known && !play.BuiltIn && !slices.Contains(takes, name) {
-			p.Add(phase.WithPos, "with", "%s takes no variable %q%s", phase.Action, name, config.DidYouMean(name, takes))
+			p.Add(phase.WithPos, "with", "%s takes no variable %q%s", phase.Action, name, spelling.DidYouMean(name, takes))
 		}
 	}
 }

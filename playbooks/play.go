@@ -2,12 +2,11 @@ package playbooks
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
-	"github.com/pgrun/pgrun/internal/ansible/tasks/taskload"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/spelling"
 )
 
 // Playbook is a parsed playbook with its imports expanded.
@@ -15,8 +14,24 @@ type Playbook struct {
 	Path    string // the name as given
 	BuiltIn bool   // embedded in pgrun
 	Plays   []Play
-	// Library holds the state that the tasks of all plays share. Package control reads it.
-	Library *taskload.Library
+	// Library holds the state that the tasks of all plays share.
+	Library Library
+}
+
+// Library is the shared state of a playbook's tasks. Only Load makes one.
+type Library interface {
+	// TaskTags returns the tags of all tasks.
+	TaskTags() []string
+}
+
+// Tasks are the tasks, handlers and role directories of a play. Only Load makes them.
+type Tasks interface {
+	// Steps returns the number of top-level tasks, blocks and role directories.
+	Steps() int
+	// Selected reports whether --tags and --skip-tags leave a task to run.
+	Selected(only, skip []string) bool
+	// SkipUntil skips the tasks before the named one, and reports whether the play has that task.
+	SkipUntil(task string) bool
 }
 
 // WithoutTasks returns the playbook with only the roles that are written in Go.
@@ -45,8 +60,8 @@ type Play struct {
 	// Title says what a built-in play does. It is the comment "# title: ..." after the name, or else the name.
 	// Ansible's plays have no key for it.
 	Title string
-	// Tasks holds the tasks, handlers and role directories, or is nil if there are none. Package control reads it.
-	Tasks *taskload.Play
+	// Tasks is nil if the play has none.
+	Tasks Tasks
 }
 
 // Empty reports whether the play has nothing to run.
@@ -153,7 +168,7 @@ func (p Play) Select(only, skip []string) Play {
 func (b *Playbook) Tags() []string {
 	var tags []string
 	if b.Library != nil {
-		tags = slices.Clone(b.Library.Tags)
+		tags = b.Library.TaskTags()
 	}
 	for _, p := range b.Plays {
 		tags = append(tags, p.Tags...)
@@ -172,19 +187,8 @@ func (b *Playbook) UnknownTags(asked []string) map[string]string {
 	unknown := map[string]string{}
 	for _, tag := range asked {
 		if !slices.Contains(known, tag) {
-			unknown[tag] = config.Nearest(tag, known)
+			unknown[tag] = spelling.Nearest(tag, known)
 		}
 	}
 	return unknown
-}
-
-// SplitTags splits a comma-separated list of tags.
-func SplitTags(text string) []string {
-	var tags []string
-	for tag := range strings.SplitSeq(text, ",") {
-		if tag = strings.TrimSpace(tag); tag != "" {
-			tags = append(tags, tag)
-		}
-	}
-	return tags
 }

@@ -1,6 +1,10 @@
 package playbooks
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/pgrun/pgrun/internal/ansible/tasks"
+)
 
 func TestSelected(t *testing.T) {
 	for _, c := range []struct {
@@ -42,8 +46,8 @@ func TestSelected(t *testing.T) {
 		{"always", "", "always", false},
 		{"always,a", "", "a", false},
 	} {
-		e := RoleEntry{Role: "r", Tags: SplitTags(c.tags)}
-		if got := e.Selected(SplitTags(c.only), SplitTags(c.skip)); got != c.want {
+		e := RoleEntry{Role: "r", Tags: tasks.SplitTags(c.tags)}
+		if got := e.Selected(tasks.SplitTags(c.only), tasks.SplitTags(c.skip)); got != c.want {
 			t.Errorf("tags %q, -t %q, --skip-tags %q: got %v", c.tags, c.only, c.skip, got)
 		}
 	}
