@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -15,9 +16,9 @@ import (
 
 // BundleSettings tells the controller which bundle the host installs from, and where a new one comes from.
 func (r *Role) BundleSettings() bundle.Settings {
-	settings := bundle.Settings{From: r.origin(), IsFromSet: r.Source != Bundle || r.From != "", URIs: r.URIs}
+	settings := bundle.Settings{From: r.origin(), IsFromSet: r.Source != sourceBundle || r.From != "", URIs: r.URIs}
 	switch r.Source {
-	case Bundle:
+	case sourceBundle:
 		settings.Path = r.Path
 	case Folder:
 		settings.From = ""
@@ -28,12 +29,12 @@ func (r *Role) BundleSettings() bundle.Settings {
 // origin returns the source that offers the packages in the first place.
 func (r *Role) origin() string {
 	switch {
-	case r.Source != Bundle:
+	case r.Source != sourceBundle:
 		return r.Source
 	case r.From != "":
 		return r.From
 	}
-	return PGDG
+	return sourcePGDG
 }
 
 // BundleNeeds adds the small tools that several roles install when they first need them. With those in every bundle,
@@ -42,7 +43,7 @@ func (r *Role) BundleNeeds(*runner.View) bundle.Needs {
 	return bundle.Needs{Required: r.Packages, Optional: []string{"locales", "nftables"}}
 }
 
-func usesBundle(v *runner.View) bool { return runner.Section[*Role](v).Source == Bundle }
+func usesBundle(v *runner.View) bool { return runner.Section[*Role](v).Source == sourceBundle }
 
 // ensureIndex gives the host the index of its bundle. It refuses a bundle that is damaged, or for another system.
 func ensureIndex(ctx context.Context, t *runner.Target) error {
@@ -166,5 +167,5 @@ func explainUnmet(result *modules.Result, exit *modules.ExitError) string {
 			text = unmet
 		}
 	}
-	return strings.Join(strings.Fields(modules.LastLines(text, 6)), " ")
+	return strings.Join(strings.Fields(quote.LastLines(text, 6)), " ")
 }

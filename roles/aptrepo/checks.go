@@ -46,11 +46,11 @@ func (r *Role) checkHost(ctx context.Context, t *runner.Target) error {
 
 func (r *Role) refuseSource(ctx context.Context, t *runner.Target) error {
 	switch r.Source {
-	case PGDG, Mirror:
+	case sourcePGDG, sourceMirror:
 		return refuseConflict(ctx, t, r.buildRepository(t.Facts.Codename))
 	case Folder:
 		return r.checkDirectory(ctx, t)
-	case Bundle:
+	case sourceBundle:
 		return checkBundle(ctx, t)
 	}
 	return nil
@@ -59,9 +59,9 @@ func (r *Role) refuseSource(ctx context.Context, t *runner.Target) error {
 // Validate reports options that are invalid for the chosen package source.
 func (r *Role) Validate(v *runner.View) {
 	switch r.Source {
-	case Bundle:
+	case sourceBundle:
 		r.validateBundle(v)
-	case PGDG, Mirror:
+	case sourcePGDG, sourceMirror:
 		r.validateRepository(v)
 	case Folder:
 		r.validateUnused(v)
@@ -69,15 +69,15 @@ func (r *Role) Validate(v *runner.View) {
 			v.Problem("path", "%q is not an absolute path of a directory on the host", r.Path)
 		}
 		validateWords(v, "path", r.Path)
-	case Distribution:
+	case sourceDistribution:
 		r.validateUnused(v)
 	default:
 		v.Problem("source", `%q is not a source: choose "pgdg", "distribution", "mirror", "bundle" or "folder"`, r.Source)
 	}
-	if r.Path != "" && r.Source != Folder && r.Source != Bundle {
+	if r.Path != "" && r.Source != Folder && r.Source != sourceBundle {
 		v.Problem("path", "applies only to `source: folder` and `source: bundle`")
 	}
-	if r.From != "" && r.Source != Bundle {
+	if r.From != "" && r.Source != sourceBundle {
 		v.Problem("from", "applies only to `source: bundle`")
 	}
 	for _, name := range r.Packages {
@@ -94,9 +94,9 @@ func (r *Role) validateBundle(v *runner.View) {
 		v.Problem("path", "is missing: set it to the directory that `pgrun bundle.yml -e to=DIR` fills")
 	}
 	switch r.origin() {
-	case PGDG, Mirror:
+	case sourcePGDG, sourceMirror:
 		r.validateRepository(v)
-	case Distribution:
+	case sourceDistribution:
 		r.validateUnused(v)
 	default:
 		v.Problem("from", `%q is not a source of a bundle: choose "pgdg", "distribution" or "mirror"`, r.From)
@@ -119,7 +119,7 @@ func (r *Role) validateUnused(v *runner.View) {
 }
 
 func (r *Role) validateRepository(v *runner.View) {
-	if r.origin() == Mirror && len(r.URIs) == 0 {
+	if r.origin() == sourceMirror && len(r.URIs) == 0 {
 		v.Problem("uris", "is missing: set it to the mirror's URL, as in [https://mirror.example.com/pgdg]")
 	}
 	for _, uri := range r.URIs {

@@ -8,6 +8,7 @@ import (
 	"path"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -125,7 +126,7 @@ func whyInsecure(place string, stat *modules.Stat) string {
 	case stat.UID != 0:
 		return fmt.Sprintf("%s belongs to %s: %s", place, stat.Owner, own)
 	case stat.Mode.Perm()&0o022 != 0:
-		return fmt.Sprintf("users other than root can write to %s (%04o): %s", place, modules.Bits(stat.Mode), shut)
+		return fmt.Sprintf("users other than root can write to %s (%04o): %s", place, linux.ModeBits(stat.Mode), shut)
 	}
 	return ""
 }

@@ -54,7 +54,7 @@ func (r *Role) downloadBundle(ctx context.Context, t *runner.Target) error {
 func (r *Role) listSources(ctx context.Context, t *runner.Target) (download.Sources, error) {
 	var sources download.Sources
 	var own apt.Repository
-	if r.origin() != Distribution {
+	if r.origin() != sourceDistribution {
 		own = r.buildRepository(t.Facts.Codename)
 		key, err := apt.ParseSigningKey(own.Key)
 		if err != nil {

@@ -21,15 +21,15 @@ const Name = "apt_repo"
 
 // The sources of packages.
 const (
-	PGDG         = "pgdg"
-	Distribution = "distribution"
-	Mirror       = "mirror"
-	Folder       = "folder"
-	Bundle       = "bundle"
+	sourcePGDG         = "pgdg"
+	sourceDistribution = "distribution"
+	sourceMirror       = "mirror"
+	Folder             = "folder"
+	sourceBundle       = "bundle"
 )
 
-// Fingerprint is the full fingerprint of the key that signs apt.postgresql.org. Short key IDs can be forged.
-const Fingerprint = "B97B0AFCAA1A47F044F244A07FCC7D46ACCC4CF8"
+// pgdgFingerprint is the full fingerprint of the key that signs apt.postgresql.org. Short key IDs can be forged.
+const pgdgFingerprint = "B97B0AFCAA1A47F044F244A07FCC7D46ACCC4CF8"
 
 // The locations of pgrun's apt source and its key.
 const (
@@ -79,7 +79,7 @@ type Role struct {
 }
 
 // New returns the role with its default settings.
-func New() runner.Role { return &Role{Source: PGDG} }
+func New() runner.Role { return &Role{Source: sourcePGDG} }
 
 // BaseRole makes the built-in playbooks run the role even if the inventory does not configure it.
 func (*Role) BaseRole() {}
@@ -98,14 +98,14 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 // ensureSource adds the repository, or removes one from an earlier run.
 func (r *Role) ensureSource(ctx context.Context, t *runner.Target) error {
 	refuse := r.refuseSource
-	if r.Source == Bundle && !t.Tagged { // the checks have simulated the installation
+	if r.Source == sourceBundle && !t.Tagged { // the checks have simulated the installation
 		refuse = ensureIndex
 	}
 	if err := refuse(ctx, t); err != nil {
 		return err
 	}
 	switch r.Source {
-	case PGDG, Mirror:
+	case sourcePGDG, sourceMirror:
 		return t.Ensure(ctx, apt.Packages{Names: []string{"ca-certificates"}}, r.buildRepository(t.Facts.Codename))
 	case Folder:
 		return t.Ensure(ctx, apt.Repository{
@@ -126,7 +126,7 @@ func removeKeyStep() modules.File { return modules.File{Path: ownKey, Absent: tr
 func (r *Role) buildRepository(codename string) apt.Repository {
 	repository := apt.Repository{
 		Name: "pgrun", URIs: r.URIs, Suites: r.Suites, Components: r.Components,
-		Key: pgdgKey, Fingerprint: Fingerprint,
+		Key: pgdgKey, Fingerprint: pgdgFingerprint,
 	}
 	if len(repository.URIs) == 0 {
 		repository.URIs = []string{pgdgURI}
@@ -154,9 +154,9 @@ func (r *Role) Publish(*runner.View) any {
 	switch {
 	case r.Source == Folder:
 		return published{Source: Folder, URIs: []string{r.directoryURI()}}
-	case r.Source == Bundle:
-		return published{Source: Bundle}
-	case r.Source == Distribution || len(r.URIs) > 0:
+	case r.Source == sourceBundle:
+		return published{Source: sourceBundle}
+	case r.Source == sourceDistribution || len(r.URIs) > 0:
 		return published{Source: r.Source, URIs: r.URIs}
 	}
 	return nil
@@ -167,14 +167,14 @@ func (r *Role) directoryURI() string { return "file:" + strings.TrimRight(r.Path
 // Adds reports whether pgrun adds an apt source to the host. A bundle is none: apt reads it from the checks on.
 func Adds(v *runner.View) bool {
 	data, _ := runner.Published[published](v.Host, Name)
-	return data.Source != Distribution && data.Source != Bundle
+	return data.Source != sourceDistribution && data.Source != sourceBundle
 }
 
 // Awaited reports whether the inventory names a mirror or a package directory that is not yet among apt's sources. In
 // that case the available package versions are unknown.
 func Awaited(ctx context.Context, o *runner.Observer) (bool, error) {
 	data, _ := runner.Published[published](o.Host, Name)
-	if len(data.URIs) == 0 && data.Source != Bundle {
+	if len(data.URIs) == 0 && data.Source != sourceBundle {
 		return false, nil
 	}
 	there, err := data.isSetUp(ctx, o)
@@ -191,7 +191,7 @@ func Offered(ctx context.Context, o *runner.Observer, name string) (string, erro
 	if o.Host.Guest() {
 		return "", nil
 	}
-	if data, _ := runner.Published[published](o.Host, Name); data.Source != Distribution {
+	if data, _ := runner.Published[published](o.Host, Name); data.Source != sourceDistribution {
 		there, err := data.isSetUp(ctx, o)
 		if err != nil {
 			return "", err
@@ -210,7 +210,7 @@ func Offered(ctx context.Context, o *runner.Observer, name string) (string, erro
 // isSetUp reports whether the candidates are those of the source that pgrun adds.
 func (p published) isSetUp(ctx context.Context, r modules.Reader) (bool, error) {
 	switch {
-	case p.Source == Bundle:
+	case p.Source == sourceBundle:
 		if c := bundle.From(ctx); c != nil && c.Unwritten != nil {
 			return true, nil
 		}

@@ -41,15 +41,16 @@ func TestValidate(t *testing.T) {
 		"{source: folder, path: /srv/packages}":             "",
 		"{source: folder, path: '/srv/my packages'}":        "problem: path: \"/srv/my packages\" is more than one word",
 		"{path: /srv}": "problem: path: applies only",
-		"{source: folder, path: /srv, uris: [https://x]}":                                "problem: uris: applies only",
-		"{source: distribution, suites: [x]}":                                            "problem: suites: applies only",
-		"{source: distribution, components: [x]}":                                        "problem: components: applies only",
-		"{source: distribution, " + key + "fingerprint: x}":                              "problem: key: applies only",
-		"{" + key + "fingerprint: ACCC4CF8}":                                             "problem: fingerprint: must be the key's whole",
-		"{fingerprint: ACCC4CF8}":                                                        "problem: key: is missing",
-		"{key: abc, fingerprint: '" + Fingerprint + "'}":                                 "problem: key: it is not an OpenPGP key",
+		"{source: folder, path: /srv, uris: [https://x]}":   "problem: uris: applies only",
+		"{source: distribution, suites: [x]}":               "problem: suites: applies only",
+		"{source: distribution, components: [x]}":           "problem: components: applies only",
+		"{source: distribution, " + key + "fingerprint: x}": "problem: key: applies only",
+		"{" + key + "fingerprint: ACCC4CF8}":                "problem: fingerprint: must be the key's whole",
+		"{fingerprint: ACCC4CF8}":                           "problem: key: is missing",
+		"{key: abc, fingerprint: '" + pgdgFingerprint +
+			"'}": "problem: key: it is not an OpenPGP key",
 		"{" + key + "fingerprint: '" + strings.Repeat("A", 40) + "'}":                    "problem: fingerprint: is AAAA",
-		"{" + key + "fingerprint: '" + Fingerprint + "'}":                                "",
+		"{" + key + "fingerprint: '" + pgdgFingerprint + "'}":                            "",
 		"{" + key + "fingerprint: 'B97B 0AFC AA1A 47F0 44F2  44A0 7FCC 7D46 ACCC 4CF8'}": "",
 	} {
 		got := strings.Join(newInventory(section).Validate(t, "db1", Name).Lines(), "\n")
@@ -71,7 +72,7 @@ func TestEmbeddedKeyHasTheFingerprint(t *testing.T) {
 		t.Fatalf("the first packet is %#x", packets[0])
 	}
 	end := 3 + int(binary.BigEndian.Uint16(packets[1:3]))
-	if got := fmt.Sprintf("%X", sha1.Sum(packets[:end])); got != Fingerprint {
+	if got := fmt.Sprintf("%X", sha1.Sum(packets[:end])); got != pgdgFingerprint {
 		t.Errorf("fingerprint is %s", got)
 	}
 }
@@ -81,14 +82,14 @@ func TestRepository(t *testing.T) {
 	if got := pgdg.Suites; !slices.Equal(got, []string{"bookworm-pgdg"}) {
 		t.Errorf("suites of PGDG are %q", got)
 	}
-	if pgdg.Fingerprint != Fingerprint || pgdg.Trusted {
+	if pgdg.Fingerprint != pgdgFingerprint || pgdg.Trusted {
 		t.Errorf("PGDG is not pinned: %+v", pgdg)
 	}
-	flat := (&Role{Source: Mirror, URIs: []string{"http://m"}, Suites: []string{"./"}}).buildRepository("trixie")
+	flat := (&Role{Source: sourceMirror, URIs: []string{"http://m"}, Suites: []string{"./"}}).buildRepository("trixie")
 	if len(flat.Components) > 0 {
 		t.Errorf("apt reads no flat repository with components: %q", flat.Components)
 	}
-	mirror := (&Role{Source: Mirror, URIs: []string{"http://m"}, Suites: []string{"s"}, Components: []string{"c"},
+	mirror := (&Role{Source: sourceMirror, URIs: []string{"http://m"}, Suites: []string{"s"}, Components: []string{"c"},
 		Key: "k", Fingerprint: "aa bb"}).buildRepository("trixie")
 	if string(mirror.Key) != "k" || mirror.Fingerprint != "AABB" || mirror.URIs[0] != "http://m" || mirror.Suites[0] != "s" || mirror.Components[0] != "c" {
 		t.Errorf("the mirror is %+v", mirror)

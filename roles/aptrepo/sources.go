@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/runner"
@@ -73,7 +74,7 @@ func sourceFiles(ctx context.Context, r modules.Reader) ([]string, error) {
 func (s source) findConflict(file, aptVersion string) string {
 	isAfterOurs := path.Dir(file) == sourcesDir && path.Base(file) > ownSources
 	switch key := s.options["signed-by"]; {
-	case key == "" && isAfterOurs && apt.Older(aptVersion, "3"):
+	case key == "" && isAfterOurs && versions.Older(aptVersion, "3"):
 		return "without a signing key"
 	case key != "" && key != ownKey:
 		return "with a different signing key"

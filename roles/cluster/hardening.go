@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/spelling"
 	"github.com/pgrun/pgrun/internal/status/audit"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -51,7 +51,7 @@ func suggestCheck(id string, known []string) string {
 		return `: write only "` + last + `"`
 	}
 	// A similar number is a different check.
-	if near := config.Nearest(id, known); near != "" && !strings.Contains(near, ".") {
+	if near := spelling.Nearest(id, known); near != "" && !strings.Contains(near, ".") {
 		return ` (did you mean "` + near + `"?)`
 	}
 	return ": `pgrun audit -v` lists all"

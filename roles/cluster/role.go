@@ -10,18 +10,12 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // Name of the role in the registry.
 const Name = "cluster"
-
-// The PostgreSQL versions that pgrun builds: those that PGDG still patches
-// and Patroni 3 and later can run.
-const (
-	OldestPostgres = 15
-	NewestPostgres = 19
-)
 
 // Role holds the settings that all hosts of a cluster share.
 type Role struct {
@@ -116,8 +110,9 @@ func (r *Role) Validate(v *runner.View) {
 		v.Problem("name", "%q is not a valid cluster name: use up to 50 lower-case letters, digits and hyphens, and begin "+
 			"and end with a letter or digit", r.Name)
 	}
-	if r.PostgresVersion < OldestPostgres || r.PostgresVersion > NewestPostgres {
-		v.Problem("postgres_version", "PostgreSQL %d is not supported: choose %d to %d", r.PostgresVersion, OldestPostgres, NewestPostgres)
+	if r.PostgresVersion < versions.OldestPostgres || r.PostgresVersion > versions.NewestPostgres {
+		v.Problem("postgres_version", "PostgreSQL %d is not supported: choose %d to %d", r.PostgresVersion,
+			versions.OldestPostgres, versions.NewestPostgres)
 	}
 	if r.Restarts != "allow" && r.Restarts != "postpone" {
 		v.Problem("restarts", "%q is neither allow nor postpone", r.Restarts)

@@ -3,26 +3,11 @@ package cluster
 import (
 	"slices"
 
-	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/spelling"
+	"github.com/pgrun/pgrun/internal/guard/groups"
 	"github.com/pgrun/pgrun/runner"
 )
-
-// Sites returns the sorted names of the sites that have at least one host in group. If group is "", all hosts count.
-// Callers share the result, and must not change it.
-func Sites(v *runner.View, group string) []string {
-	type sites string
-	return runner.PerCluster(v, sites(group), func() []string {
-		var names []string
-		for p := range v.Each(group) {
-			if p.Site != "" {
-				names = append(names, p.Site)
-			}
-		}
-		slices.Sort(names)
-		return slices.Compact(names)
-	})
-}
 
 var siteName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 
@@ -30,16 +15,16 @@ func (r *Role) validateSite(v *runner.View) {
 	if r.Site != "" && !siteName.MatchString(r.Site) {
 		v.Problem("site", "%q is not a valid site name: use up to 63 letters, digits, dots, hyphens and underscores", r.Site)
 	}
-	if sites := Sites(v, ""); v.Host.Site == "" && len(sites) > 0 {
+	if sites := groups.Sites(v, ""); v.Host.Site == "" && len(sites) > 0 {
 		v.Problem("site", "is missing for %s, but other hosts of the cluster have a site, such as %s: "+
 			"set it for all hosts or for none", v.Host.Name, sites[0])
 	}
 }
 
 func (r *Role) validatePreferredSite(v *runner.View) {
-	site, all := r.PreferredSite, Sites(v, "")
+	site, all := r.PreferredSite, groups.Sites(v, "")
 	switch {
-	case site == "" || slices.Contains(Sites(v, "postgres"), site):
+	case site == "" || slices.Contains(groups.Sites(v, "postgres"), site):
 	// Some expected hosts are missing and may be the ones at this site. Report nothing, so that status and switchover
 	// still work.
 	case r.Expected.Missing(v.Size) != "":
@@ -48,6 +33,6 @@ func (r *Role) validatePreferredSite(v *runner.View) {
 	case slices.Contains(all, site):
 		v.Problem("preferred_site", "the site %s has no host of the group postgres, so no leader can be there", site)
 	default:
-		v.Problem("preferred_site", "no host of the cluster is at the site %q%s", site, config.DidYouMean(site, all))
+		v.Problem("preferred_site", "no host of the cluster is at the site %q%s", site, spelling.DidYouMean(site, all))
 	}
 }

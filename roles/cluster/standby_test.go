@@ -5,17 +5,17 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/internal/pg/pguri"
 )
 
 func TestParseSource(t *testing.T) {
-	for uri, want := range map[string]cluster.Source{
+	for uri, want := range map[string]pguri.Source{
 		"postgresql://10.0.0.5":                      {Hosts: []string{"10.0.0.5"}, Port: 5432, SSLMode: "prefer"},
 		"postgres://Old-DB.example.com:5433/app":     {Hosts: []string{"Old-DB.example.com"}, Port: 5433, SSLMode: "prefer"},
 		"postgresql://a:6000,b:6000?sslmode=require": {Hosts: []string{"a", "b"}, Port: 6000, SSLMode: "require"},
 		"postgresql://[fd00::1],[fd00::2]:5433/":     {Hosts: []string{"fd00::1", "fd00::2"}, Port: 5433, SSLMode: "prefer"},
 	} {
-		got, err := cluster.ParseSource(uri)
+		got, err := pguri.ParseSource(uri)
 		if err != nil {
 			t.Errorf("%s: %v", uri, err)
 		}
@@ -37,7 +37,7 @@ func TestParseSourceRefuses(t *testing.T) {
 		"postgresql://old user=x":          "invalid host name or address",
 		"postgresql://old?sslmode=disable": `is not supported: use "prefer"`,
 	} {
-		_, err := cluster.ParseSource(uri)
+		_, err := pguri.ParseSource(uri)
 		if err == nil {
 			t.Fatalf("%s is taken", uri)
 		}

@@ -4,12 +4,10 @@ import (
 	"context"
 	_ "embed"
 
+	"github.com/pgrun/pgrun/internal/hostcmd/imdsproxy"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/program"
 )
-
-// Verb is the hidden subcommand that runs the metadata proxy.
-const Verb = "__imds"
 
 const (
 	proxyPort    = 169 // below 1024, so that no unprivileged user can bind it
@@ -33,7 +31,7 @@ func (r *Role) proxySteps() []modules.Module {
 	data := struct {
 		Program, Verb, Role, Cache, Endpoint string
 		Port                                 int
-	}{programPath, Verb, r.UserRole, cachePath, r.Endpoint, proxyPort}
+	}{programPath, imdsproxy.Verb, r.UserRole, cachePath, r.Endpoint, proxyPort}
 	return []modules.Module{
 		program.Install(),
 		modules.Func{Name: "program " + programPath, Find: findProgram},

@@ -27,7 +27,7 @@ func hasAdvisories(version string) bool {
 		update, _ := strconv.Atoi(found[1]) // only digits match
 		return update < 3
 	}
-	return apt.Older(version, "1.26.1")
+	return versions.Older(version, "1.26.1")
 }
 
 func upgradeAdvice() advice.Text {

@@ -14,12 +14,14 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/internal/status/audit"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/endpoints"
 	"github.com/pgrun/pgrun/roles/internal/ldapwatch"
+	"github.com/pgrun/pgrun/roles/internal/pooling"
 	"github.com/pgrun/pgrun/roles/internal/virtual"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -73,7 +75,7 @@ func (r *Role) serviceSpec(v *runner.View) service.Service {
 		Causes: r.findFaults,
 		Proof:  r.reloadProof(v),
 	}
-	if isOnBalancer(v) {
+	if pooling.IsOnBalancer(v) {
 		s.Rank = virtual.Rank
 	}
 	if r.Processes > 1 {
@@ -87,14 +89,14 @@ func (r *Role) serviceSpec(v *runner.View) service.Service {
 // listenAddress returns the pooler's address and port for display. On a balancer it listens on all addresses, since a
 // virtual IP may move there at any time.
 func (r *Role) listenAddress(v *runner.View) string {
-	if isOnBalancer(v) {
+	if pooling.IsOnBalancer(v) {
 		return fmt.Sprint("*:", r.Port)
 	}
 	return netip.AddrPortFrom(v.Host.Address, uint16(r.Port)).String()
 }
 
 func listenAddrSetting(v *runner.View) string {
-	if isOnBalancer(v) {
+	if pooling.IsOnBalancer(v) {
 		return "*"
 	}
 	return v.Host.Address.String() + ",127.0.0.1"
@@ -106,7 +108,7 @@ func reloadFiles(v *runner.View) []string {
 	if usesTLS(v) {
 		files = append(files, pki.CertificatePath(Name), pki.KeyPath(Name))
 	}
-	if usesTLS(v) && isOnBalancer(v) {
+	if usesTLS(v) && pooling.IsOnBalancer(v) {
 		files = append(files, pki.AuthorityPath)
 	}
 	settings := buildLoginSettings(v)
@@ -139,11 +141,12 @@ func (r *Role) Actions() []runner.Action {
 		runner.Action{Name: consult.Holders, Show: r.showHolders},
 		runner.Action{Name: consult.PooledClients, Show: r.showPooledClients},
 		// Installs the psql of the configured major version, which pgrun needs to pause clients.
-		runner.Action{Name: "major-client", Wanted: isOnBalancer, Do: func(ctx context.Context, t *runner.Target) error {
-			return t.Ensure(ctx, aptPackages(t.View))
-		}},
-		runner.Action{Name: runner.ActionHold, Wanted: isOnBalancer, Do: r.holdClients},
-		runner.Action{Name: runner.ActionRelease, Wanted: isOnBalancer, Due: releaseDue, Do: r.releaseClients},
+		runner.Action{Name: "major-client", Wanted: pooling.IsOnBalancer,
+			Do: func(ctx context.Context, t *runner.Target) error {
+				return t.Ensure(ctx, aptPackages(t.View))
+			}},
+		runner.Action{Name: runner.ActionHold, Wanted: pooling.IsOnBalancer, Do: r.holdClients},
+		runner.Action{Name: runner.ActionRelease, Wanted: pooling.IsOnBalancer, Due: releaseDue, Do: r.releaseClients},
 		endpoints.ImportAction("poolers", r.describePooler),
 	)
 }
@@ -152,7 +155,7 @@ func (r *Role) checkChanges(ctx context.Context, t *runner.Target) error {
 	if err := r.refuseNewerParameters(ctx, t.Observer); err != nil {
 		return err
 	}
-	if isOnBalancer(t.View) {
+	if pooling.IsOnBalancer(t.View) {
 		if err := r.refusePassword(ctx, t); err != nil {
 			return err
 		}
@@ -201,7 +204,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 		modules.File{Path: hbaPath, Content: renderHBA(t.View), Attributes: privateAttributes()},
 		modules.File{Path: usersPath, Content: r.renderUserlist(t.View), Attributes: privateAttributes()},
 		modules.Template{Path: configPath, Text: configText, Attributes: privateAttributes(), Data: map[string]any{
-			"Front": isOnBalancer(t.View), "Server": lookupConninfo(t.View), "Logins": buildLoginSettings(t.View),
+			"Front": pooling.IsOnBalancer(t.View), "Server": lookupConninfo(t.View), "Logins": buildLoginSettings(t.View),
 			"Listen": listenAddrSetting(t.View), "Port": r.Port,
 			"PoolMode": r.defaultMode(), "FormatLimits": r.formatLimits(t.View, 1), "Users": r.listUserLines(t.View, 1),
 			"MaxClients": r.MaxClients,
@@ -238,7 +241,7 @@ func monitorUser(v *runner.View) string {
 	if !v.Monitored() {
 		return ""
 	}
-	return postgres.Monitor
+	return pgusers.Monitor
 }
 
 var listenPort = regexp.MustCompile(`(?m)^listen_port = (\d+)$`)
@@ -300,7 +303,7 @@ func (r *Role) restartProcesses(ctx context.Context, t *runner.Target, unit modu
 		return err
 	}
 	unit.Deadline = restartTimeout
-	if isOnBalancer(t.View) {
+	if pooling.IsOnBalancer(t.View) {
 		err = virtual.Restart(ctx, t, unit)
 	} else {
 		err = t.Ensure(ctx, unit)
@@ -356,5 +359,5 @@ func (r *Role) redistributePools(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	s := r.serviceSpec(t.View)
-	return s.Proof.Guard(s.Title, s.Running()).Ensure(ctx, t, append(files, surplus...)...)
+	return s.Proof.EnsureVerified(ctx, t, s.Title, s.Running(), append(files, surplus...)...)
 }

@@ -5,10 +5,12 @@ import (
 	"net/netip"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/haproxy"
+	"github.com/pgrun/pgrun/roles/internal/logins"
+	"github.com/pgrun/pgrun/roles/internal/pooling"
 	"github.com/pgrun/pgrun/roles/pki"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -29,12 +31,12 @@ func renderHBA(v *runner.View) string {
 		text.WriteString("local pgbouncer " + name + " peer\n")
 	}
 	reject("pgrun_login", "all")
-	inside := postgres.Inside(v)
+	inside := logins.InsideHosts(v)
 	for _, p := range inside {
-		add("postgres", postgres.Probe, postgres.Single(p), "scram-sha-256")
+		add("postgres", pgusers.Probe, logins.HostPrefix(p), "scram-sha-256")
 	}
 	reject("postgres", "all")
-	for _, user := range []string{postgres.Superuser, postgres.Replicator, postgres.RewindUser, postgres.Probe, Name,
+	for _, user := range []string{pgusers.Superuser, pgusers.Replicator, pgusers.RewindUser, pgusers.Probe, Name,
 		monitorUser(v)} {
 		if user != "" {
 			reject("all", user)
@@ -45,7 +47,7 @@ func renderHBA(v *runner.View) string {
 	}
 	kind = runner.Section[*pki.Role](v).HostRule()
 	for _, p := range inside {
-		add("all", "all", postgres.Single(p), "scram-sha-256")
+		add("all", "all", logins.HostPrefix(p), "scram-sha-256")
 	}
 	for _, network := range clientNetworks(v) {
 		add("all", "all", network.Masked().String(), "scram-sha-256")
@@ -57,7 +59,7 @@ func renderHBA(v *runner.View) string {
 
 // clientNetworks returns the networks that may connect. On a balancer, they are the same as for HAProxy.
 func clientNetworks(v *runner.View) []netip.Prefix {
-	if isOnBalancer(v) {
+	if pooling.IsOnBalancer(v) {
 		return runner.Section[*haproxy.Role](v).Networks(v)
 	}
 	return runner.Section[*cluster.Role](v).Networks
@@ -69,7 +71,7 @@ func (r *Role) renderUserlist(v *runner.View) string {
 	if name := monitorUser(v); name != "" {
 		text += "\"" + name + "\" \"\"\n"
 	}
-	if isOnBalancer(v) {
+	if pooling.IsOnBalancer(v) {
 		text += r.authUserLine()
 	}
 	return text

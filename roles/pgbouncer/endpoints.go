@@ -7,6 +7,7 @@ import (
 	hostcmd "github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/endpoints"
+	"github.com/pgrun/pgrun/roles/internal/pooling"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -44,5 +45,5 @@ func (r *Role) describePooler(v *runner.View) hostcmd.Pooler {
 
 // hasPortToClose reports whether the cluster has a partner, and the pooler is not behind a balancer.
 func hasPortToClose(v *runner.View) bool {
-	return cluster.Replicates(v) && (isOnBalancer(v) || v.Size("balancers") == 0)
+	return cluster.Replicates(v) && (pooling.IsOnBalancer(v) || v.Size("balancers") == 0)
 }

@@ -10,7 +10,7 @@ import (
 
 // Publish lets HAProxy on the same balancer know whether to keep the pooler's connections open during a failover.
 func (r *Role) Publish(v *runner.View) any {
-	return pooling.Published{WaitForFailover: r.WaitForFailover && isOnBalancer(v)}
+	return pooling.Published{WaitForFailover: r.WaitForFailover && pooling.IsOnBalancer(v)}
 }
 
 // waitSeconds returns how long clients wait for a new leader, or 0.

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/logins"
@@ -33,7 +34,7 @@ func poolerPolicy(v *runner.View) logins.Pooler {
 	for _, network := range clientNetworks(v) {
 		p.Sources = append(p.Sources, network.Masked())
 	}
-	for _, host := range postgres.Inside(v) {
+	for _, host := range logins.InsideHosts(v) {
 		p.Sources = append(p.Sources, netip.PrefixFrom(host.Address, host.Address.BitLen()))
 	}
 	p.Sources = append(p.Sources, netip.MustParsePrefix("127.0.0.0/8"))
@@ -200,7 +201,7 @@ func warnOfOldLDAP(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	for i, rule := range logins.Of(t.View).Rules {
-		if rule.Method == "ldap" && apt.Older(version, minLDAPVersion) {
+		if rule.Method == "ldap" && versions.Older(version, minLDAPVersion) {
 			t.Warn("on %s, the clients of postgres.hba[%d] are rejected: PgBouncer is %s, and LDAP needs %s or later",
 				logins.PooledPorts(t.View, t.Host), i, version, minLDAPVersion)
 		}

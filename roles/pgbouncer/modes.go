@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/spelling"
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -147,7 +147,7 @@ func (r *Role) validatePools(v *runner.View) {
 		switch {
 		case !slices.Contains(known, d.Name):
 			v.Problem(key+"name", "%q is not an application's database in postgres.databases%s", d.Name,
-				config.DidYouMean(d.Name, known))
+				spelling.DidYouMean(d.Name, known))
 		case !listableName.MatchString(d.Name):
 			v.Problem(key+"name", "%q cannot have a pool of its own, because PgBouncer accepts only ASCII letters, "+
 				`digits, "_", "-" and "." in its name: let its clients use the direct address`, d.Name)

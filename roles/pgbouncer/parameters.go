@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/aptrepo"
@@ -75,7 +76,7 @@ func (r *Role) refuseNewerParameters(ctx context.Context, o *runner.Observer) er
 		if err != nil {
 			return err
 		}
-		if apt.Older(version, "1.24") {
+		if versions.Older(version, "1.24") {
 			return runner.Refusing("pgbouncer.roles needs PgBouncer 1.24 or later, but that of %s is %s", o.Host.Name, version).
 				Next("set the mode in pgbouncer.databases until PgBouncer is upgraded")
 		}
@@ -88,7 +89,7 @@ func (r *Role) refuseNewerParameters(ctx context.Context, o *runner.Observer) er
 		if err != nil {
 			return err
 		}
-		if apt.Older(version, s.MinVersion()) {
+		if versions.Older(version, s.MinVersion()) {
 			return runner.Refusing("pgbouncer.parameters.%s needs PgBouncer %s or later, but that of %s is %s",
 				s.Name, s.MinVersion(), o.Host.Name, version).
 				Because("PgBouncer does not start with a setting that it does not know").

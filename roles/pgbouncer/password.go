@@ -8,27 +8,9 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/pooling"
 	"github.com/pgrun/pgrun/runner"
 )
-
-// LeftOut returns the hosts that need the same pgbouncer.password as this host, but that --limit excludes, or that are
-// unreachable or have failed.
-func LeftOut(o *runner.Observer) []string {
-	if !InFront(o.View) {
-		return nil
-	}
-	hosts := o.Group("poolers")
-	if isOnBalancer(o.View) {
-		hosts = append(hosts, o.Group("postgres")...)
-	}
-	var names []string
-	for _, p := range hosts {
-		if one := []runner.Peer{p}; len(o.Unreached(one)) > 0 || o.AllLeft(one) {
-			names = append(names, p.Name)
-		}
-	}
-	return names
-}
 
 // readFormerPassword returns the password that the pooler uses if the inventory has another one, and otherwise "".
 func (r *Role) readFormerPassword(ctx context.Context, t *runner.Target) (string, error) {
@@ -54,7 +36,7 @@ func (r *Role) readFormerPassword(ctx context.Context, t *runner.Target) (string
 //
 // Bounded: one login.
 func (r *Role) refusePassword(ctx context.Context, t *runner.Target) error {
-	if len(LeftOut(t.Observer)) == 0 {
+	if len(pooling.LeftOut(t.Observer)) == 0 {
 		return nil
 	}
 	former, err := r.readFormerPassword(ctx, t)
@@ -80,7 +62,7 @@ func (r *Role) refusePassword(ctx context.Context, t *runner.Target) error {
 //
 // Bounded: the leader runs one ALTER ROLE.
 func (r *Role) awaitPassword(ctx context.Context, t *runner.Target) error {
-	if !isOnBalancer(t.View) {
+	if !pooling.IsOnBalancer(t.View) {
 		return nil
 	}
 	former, err := r.readFormerPassword(ctx, t)
@@ -97,7 +79,7 @@ func (r *Role) awaitPassword(ctx context.Context, t *runner.Target) error {
 			switch {
 			case canLogIn(ctx, h, t.View, r.Password.Reveal()):
 				return nil
-			case !isFormerAccepted && len(LeftOut(t.Observer)) == 0:
+			case !isFormerAccepted && len(pooling.LeftOut(t.Observer)) == 0:
 				return nil // there is no leader, or no HAProxy: this run is to repair that
 			case time.Now().After(end), t.AllLeft(t.Group("postgres")):
 				return refuseNewPassword(t.Observer)
@@ -117,7 +99,7 @@ func canLogIn(ctx context.Context, h modules.Host, v *runner.View, password stri
 
 func refuseNewPassword(o *runner.Observer) error {
 	obstacle := "the leader does not have it yet"
-	if left := LeftOut(o); len(left) > 0 {
+	if left := pooling.LeftOut(o); len(left) > 0 {
 		obstacle = o.ExplainLeftOut(left...)
 	}
 	return runner.Refusing("pgbouncer.password differs from the one that PgBouncer on %s uses", o.Host.Name).

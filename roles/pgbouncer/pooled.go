@@ -6,6 +6,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/status/observed"
 	"github.com/pgrun/pgrun/internal/status/record"
+	"github.com/pgrun/pgrun/roles/internal/pooling"
 	"github.com/pgrun/pgrun/roles/internal/status/logfaults"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -22,7 +23,7 @@ func (r *Role) addPool(ctx context.Context, o *runner.Observer, status *runner.S
 				continue
 			}
 			start, err := time.Parse(time.DateTime+" MST", server["connect_time"])
-			if isOnBalancer(o.View) {
+			if pooling.IsOnBalancer(o.View) {
 				pool.PIDs = append(pool.PIDs, number(server["remote_pid"]))
 			} else if err == nil {
 				pool.Starts = append(pool.Starts, start)

@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/roles/internal/pooling"
+	"github.com/pgrun/pgrun/roles/internal/postgres/tuning"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -29,13 +31,13 @@ var listableName = regexp.MustCompile(`^[A-Za-z0-9_.-]+$`)
 func isReservedName(name string) bool { return name == "pgbouncer" || name == "pgrun_login" }
 
 // serverLimits returns the server's connection limits, as published by pgrun's postgres role.
-func serverLimits(v *runner.View) postgres.Told {
+func serverLimits(v *runner.View) tuning.Limits {
 	for p := range v.Each("postgres") {
-		if published, ok := runner.Published[postgres.Told](p, postgres.Name); ok {
+		if published, ok := runner.Published[tuning.Limits](p, postgres.Name); ok {
 			return published
 		}
 	}
-	return postgres.Told{}
+	return tuning.Limits{}
 }
 
 // appDatabases returns the databases that applications use.
@@ -60,7 +62,7 @@ func databaseCount(v *runner.View) int { return max(1, len(appDatabases(v))) }
 
 // poolersPerServer returns how many poolers share one server. All poolers on balancers share the leader.
 func poolersPerServer(v *runner.View) int {
-	if isOnBalancer(v) {
+	if pooling.IsOnBalancer(v) {
 		return max(1, v.Size("poolers"))
 	}
 	return 1

@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/pooler"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
+	"github.com/pgrun/pgrun/roles/internal/pooling"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -199,7 +200,7 @@ func queryDigest(ctx context.Context, h modules.Host, v *runner.View, password s
 		Bin: pg.Bin + "/psql", Socket: pg.Socket, Port: pg.Port, Major: pg.Major, User: Name,
 		Text: "SELECT pgbouncer.settings();",
 	}
-	if isOnBalancer(v) {
+	if pooling.IsOnBalancer(v) {
 		password = strings.NewReplacer(`\`, `\\`, ":", `\:`).Replace(password)
 		err := writeRunFile(ctx, h, modules.Content{
 			Path: passfile, Data: []byte("*:*:postgres:" + Name + ":" + password + "\n"),

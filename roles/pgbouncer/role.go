@@ -11,13 +11,16 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/pg/pgoptions"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/haproxy"
+	"github.com/pgrun/pgrun/roles/internal/logins"
+	"github.com/pgrun/pgrun/roles/internal/pooling"
+	"github.com/pgrun/pgrun/roles/internal/postgres/objects"
 	"github.com/pgrun/pgrun/roles/internal/tools"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -95,7 +98,7 @@ func (r *Role) Validate(v *runner.View) {
 	if r.MaxClients < 10 || r.MaxClients > 60000 {
 		v.Problem("max_clients", "%d is out of range: use a value from 10 to 60000", r.MaxClients)
 	}
-	if LogsIn(v) && !r.Password.IsSet() {
+	if pooling.LogsIn(v) && !r.Password.IsSet() {
 		v.Problem("password", "is missing: poolers on balancers log in to the leader with this password. "+
 			"Both balancers and database hosts need it, so set it for the group \"all\"")
 	}
@@ -146,7 +149,7 @@ func (r *Role) validateSizes(v *runner.View) {
 
 // Claims returns the resources that the pooler uses on its host and in the database.
 func (r *Role) Claims(v *runner.View) runner.Claims {
-	if isOnBalancer(v) {
+	if pooling.IsOnBalancer(v) {
 		return r.claimsInFront(v)
 	}
 	return runner.Claims{
@@ -187,7 +190,7 @@ func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Mo
 // need for the pooler's console.
 func aptPackages(v *runner.View) apt.Packages {
 	names := []string{"pgbouncer"}
-	if isOnBalancer(v) {
+	if pooling.IsOnBalancer(v) {
 		names = append(names, fmt.Sprint("postgresql-client-", runner.Section[*cluster.Role](v).PostgresVersion))
 	}
 	return apt.Packages{Names: names, Hold: true, Services: []string{"pgbouncer"}}
@@ -217,7 +220,7 @@ func settingsFunction() runner.Object {
 		Is: `SELECT pg_catalog.to_json(EXISTS (SELECT FROM pg_catalog.pg_proc p
   WHERE p.oid OPERATOR(pg_catalog.=) pg_catalog.to_regprocedure('pgbouncer.settings()')::pg_catalog.oid AND p.prosecdef
     AND pg_catalog.pg_get_userbyid(p.proowner) OPERATOR(pg_catalog.=) 'postgres'
-    AND pg_catalog.array_to_string(p.proconfig, ',') OPERATOR(pg_catalog.=) '` + modules.SafeSearchPath + `'
+    AND pg_catalog.array_to_string(p.proconfig, ',') OPERATOR(pg_catalog.=) '` + pgoptions.SafeSearchPath + `'
     AND pg_catalog.array_to_string(p.proacl, ',') OPERATOR(pg_catalog.=) 'postgres=X/postgres,pgbouncer=X/postgres'
     AND p.prosrc OPERATOR(pg_catalog.=) $body$` + digestBody + `$body$));
 `,
@@ -236,42 +239,17 @@ COMMIT;
 // rejectRule follows the pg_hba.conf rules that admit the pooler's role.
 const rejectRule = "host all " + Name + " all reject"
 
-// isOnBalancer reports whether the pooler is on a balancer, in front of HAProxy.
-func isOnBalancer(v *runner.View) bool { return !v.Host.In("postgres") }
-
-// InFront reports whether poolers of the cluster log in to the leader over the network,
-// and so need a password.
-func InFront(v *runner.View) bool {
-	return hasPooler(v, false)
-}
-
-// LogsIn reports whether this host needs pgbouncer.password. The password is needed when PgBouncer runs on the
-// balancers of this cluster, or of the other cluster in a primary/standby pair.
-func LogsIn(v *runner.View) bool {
-	return InFront(v) || v.Host.In("postgres") &&
-		slices.ContainsFunc(v.Partner().Group("poolers"), func(p runner.Peer) bool { return !p.In("postgres") })
-}
-
 // Replicated returns the configuration key of the poolers' database password. Replication copies that password to a
 // standby cluster.
 func (*Role) Replicated() []string { return []string{"password"} }
 
-// hasPooler reports whether the cluster has a pooler on a database host (if beside is true) or on another host (if it
-// is false).
-func hasPooler(v *runner.View, beside bool) bool {
-	type place bool
-	return runner.PerCluster(v, place(beside), func() bool {
-		return slices.ContainsFunc(v.Group("poolers"), func(p runner.Peer) bool { return p.In("postgres") == beside })
-	})
-}
-
 func (r *Role) validatePlace(v *runner.View) {
 	switch {
-	case !isOnBalancer(v):
+	case !pooling.IsOnBalancer(v):
 	case !v.Host.In("balancers"):
 		v.Problem("", "%s is in the group poolers, but neither in balancers nor in postgres: "+
 			"PgBouncer must run on a balancer or on a database host", v.Host.Name)
-	case hasPooler(v, true):
+	case pooling.HasPooler(v, true):
 		v.Problem("", "the group poolers has both balancer %s and database hosts: clients would go through two poolers, "+
 			"so take either the balancers or the database hosts out of that group", v.Host.Name)
 	case !usesTLS(v):
@@ -287,7 +265,7 @@ func (r *Role) ValidateSecrets(v *runner.View) {
 	case n == 0:
 	case n < 16:
 		v.Problem("password", "has %d bytes: use 16 or more, for example from `openssl rand -hex 24`", n)
-	case !postgres.Encodable(r.Password.Reveal()):
+	case !objects.Encodable(r.Password.Reveal()):
 		v.Problem("password",
 			"has a character that is not printable ASCII: use a different password, for example from `openssl rand -hex 24`")
 	}
@@ -303,7 +281,7 @@ func (r *Role) claimsInFront(v *runner.View) runner.Claims {
 		Units:    unitNames(r.wantedProcesses()),
 		Packages: aptPackages(v).Names,
 		Roles:    []string{Name},
-		Rules:    []string{fmt.Sprintf("host postgres %s %s scram-sha-256", Name, postgres.Single(v.Host)), rejectRule},
+		Rules:    []string{fmt.Sprintf("host postgres %s %s scram-sha-256", Name, logins.HostPrefix(v.Host)), rejectRule},
 		Objects:  []runner.Object{loginFunction(), settingsFunction()},
 		Doors: []runner.Door{{Purpose: runner.DoorWrites, Address: v.Host.Address, Port: r.Port, Rank: 1,
 			Plain: !usesTLS(v)}},
@@ -317,7 +295,7 @@ func (r *Role) claimsInFront(v *runner.View) runner.Claims {
 func serverConninfo(v *runner.View) string {
 	for _, endpoint := range v.Host.Doors(runner.DoorWrites) {
 		// Pick the HAProxy address that the servers' certificates contain.
-		if isOnBalancer(v) && endpoint.Rank == 0 && !endpoint.Shared {
+		if pooling.IsOnBalancer(v) && endpoint.Rank == 0 && !endpoint.Shared {
 			return fmt.Sprintf("host=%s port=%d", endpoint.Address, endpoint.Port)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/roles/internal/journald"
+	"github.com/pgrun/pgrun/roles/internal/pooling"
 	"github.com/pgrun/pgrun/roles/internal/psql"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
@@ -87,7 +88,7 @@ func (r *Role) findQueues(ctx context.Context, o *runner.Observer) (findings []r
 
 // findServer returns the member to which this pooler connects, or the zero Peer if there is no leader.
 func findServer(ctx context.Context, o *runner.Observer) runner.Peer {
-	if !isOnBalancer(o.View) {
+	if !pooling.IsOnBalancer(o.View) {
 		return o.Host
 	}
 	reader := pki.FolderOf(o.View).Reader(o)
@@ -101,7 +102,7 @@ func findServer(ctx context.Context, o *runner.Observer) runner.Peer {
 
 // poolerAbilities returns what clients do through this host's pooler.
 func poolerAbilities(v *runner.View) runner.Ability {
-	if isOnBalancer(v) {
+	if pooling.IsOnBalancer(v) {
 		return runner.Writes
 	}
 	return runner.Writes | runner.Reads
@@ -172,7 +173,7 @@ func (r *Role) showLimits(ctx context.Context, o *runner.Observer) (status runne
 		return status, nil
 	}
 	kind := consult.MemberLimit
-	if isOnBalancer(o.View) {
+	if pooling.IsOnBalancer(o.View) {
 		kind = consult.PoolerLimit
 	}
 	for _, f := range r.findClientLimit(ctx, o) {

@@ -13,9 +13,10 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/journald"
+	"github.com/pgrun/pgrun/roles/internal/packaged"
 	"github.com/pgrun/pgrun/roles/internal/reload"
+	"github.com/pgrun/pgrun/roles/internal/textfiles"
 	"github.com/pgrun/pgrun/roles/pki"
-	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -35,8 +36,8 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	}
 	steps := []modules.Module{
 		modules.Directory{Path: configDir, Attributes: modules.Root(0o755)},
-		modules.Directory{Path: textFilesParent, Attributes: modules.Root(0o755)},
-		modules.Directory{Path: TextFilesOf(t.View), Attributes: modules.Root(0o755)},
+		modules.Directory{Path: textfiles.Parent, Attributes: modules.Root(0o755)},
+		modules.Directory{Path: textfiles.DirOf(t.View), Attributes: modules.Root(0o755)},
 		r.webConfig(t.View),
 		certificateMetrics(t.View),
 	}
@@ -92,7 +93,7 @@ func (r *Role) runExporters(ctx context.Context, t *runner.Target) error {
 }
 
 func (e exporter) installAndStart(ctx context.Context, t *runner.Target, proof *reload.Proof) error {
-	if err := t.Ensure(ctx, service.Install(t.View, e.aptPackages())); err != nil {
+	if err := t.Ensure(ctx, packaged.Install(t.View, e.aptPackages())); err != nil {
 		return err
 	}
 	arguments, err := e.arguments(ctx, t)
@@ -199,7 +200,7 @@ func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Mo
 const (
 	// missingPath holds a metric that shows the monitor hosts whether to expect PgBouncer's exporter. The monitor hosts
 	// know only the inventory, so they scrape that exporter even where it could not be installed.
-	missingPath   = TextFiles + "/exporters.prom"
+	missingPath   = textfiles.Dir + "/exporters.prom"
 	poolerMissing = `pgrun_exporter_missing{exporter="pgbouncer"} `
 )
 

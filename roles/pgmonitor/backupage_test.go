@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/service/alerts"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/roles/pgmonitor"
 )
 
 // fakeCalendar answers as `systemd-analyze calendar` does: 200 times each, on the days that a
@@ -41,11 +41,11 @@ func TestBackupAge(t *testing.T) {
 		"Mon..Fri 01:00":           74 * time.Hour,
 		"Sun 01:00":                170 * time.Hour,
 	} {
-		if got, err := pgmonitor.BackupAge(t.Context(), h, strings.Split(calendars, ",")); err != nil || got != want {
+		if got, err := alerts.BackupAge(t.Context(), h, strings.Split(calendars, ",")); err != nil || got != want {
 			t.Errorf("%s: %s, %v; want %s", calendars, got, err, want)
 		}
 	}
-	if got, err := pgmonitor.BackupAge(t.Context(), h, nil); err != nil || got != 0 {
+	if got, err := alerts.BackupAge(t.Context(), h, nil); err != nil || got != 0 {
 		t.Errorf("never: %s, %v", got, err)
 	}
 }

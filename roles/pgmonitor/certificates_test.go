@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/textfiles"
 	"github.com/pgrun/pgrun/roles/pgmonitor"
 	"github.com/pgrun/pgrun/roles/pki"
 )
@@ -33,14 +34,14 @@ func TestCertificatesOfAShortLife(t *testing.T) {
 		return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 	}
 	c, h := withTLS(t, monitoredCluster(t, "password: "+password)), bareHost()
-	h.PutDir(pgmonitor.TextFiles, modules.Root(0o755))
+	h.PutDir(textfiles.Dir, modules.Root(0o755))
 	h.Put(pki.AuthorityPath, signed(365*24*time.Hour))
 	h.Put(pki.CertificatePath(pgmonitor.Name), signed(36*24*time.Hour))
 	target, _ := c.Target(t, "mon1", pgmonitor.Name, h, false)
 	if err := c.Action(t, "mon1", pgmonitor.Name, "reload").Do(t.Context(), target); err != nil {
 		t.Fatal(err)
 	}
-	text := h.Content(pgmonitor.TextFiles + "/pgrun_certificates.prom")
+	text := h.Content(textfiles.Dir + "/pgrun_certificates.prom")
 	if !strings.Contains(text, `pgrun_certificate_spare_seconds{purpose="pgmonitor"} 259200`) || strings.Contains(text, `spare_seconds{purpose="authority"}`) {
 		t.Error(text)
 	}

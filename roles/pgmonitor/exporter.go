@@ -7,11 +7,15 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/internal/hostcmd/metrics"
+	"github.com/pgrun/pgrun/internal/packages/versions"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/program"
+	"github.com/pgrun/pgrun/roles/internal/textfiles"
 	"github.com/pgrun/pgrun/roles/pgbouncer"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/roles/service"
@@ -20,25 +24,16 @@ import (
 
 const (
 	// user is the system user that runs the exporters, and the database role that they log in as.
-	user      = postgres.Monitor
+	user      = pgusers.Monitor
 	configDir = "/etc/pgrun-monitor"
-	// TextFiles is the textfile collector directory for pgrun's own programs on monitored hosts. These programs write as
-	// root, so root must own all parent directories. That rules out /var/lib/prometheus, whose owner is a user that an
-	// attacker may control.
-	TextFiles       = textFilesParent + "/node-exporter"
-	textFilesParent = "/var/lib/prometheus-pgrun"
-	// allTextFiles is one pattern that matches both TextFiles and Debian's directory, where the operator's programs write.
-	// Before version 1.9 the exporter accepts only one pattern.
+	// allTextFiles is one pattern that matches both textfiles.Dir and Debian's directory, where the operator's programs
+	// write. Before version 1.9 the exporter accepts only one pattern.
 	allTextFiles = "/var/lib/prometheus*/node-exporter"
 
 	nodeExporter     = "prometheus-node-exporter"
 	postgresExporter = "prometheus-postgres-exporter"
 	poolerExporter   = "prometheus-pgbouncer-exporter"
 )
-
-// TextFilesOf is like TextFiles, but also works on a guest (a host on another cluster's machine). A guest gets its own
-// directory, so that the other cluster's exporter does not read the guest's metrics.
-func TextFilesOf(v *runner.View) string { return TextFiles + v.Suffix() }
 
 // systemUser returns the user that runs the exporters.
 func systemUser(v *runner.View) string { return user + v.Suffix() }
@@ -88,13 +83,13 @@ func nodeArguments(_ context.Context, t *runner.Target) ([]string, error) {
 	var units []string
 	for _, c := range t.Host.Claims {
 		for _, name := range c.Units {
-			units = append(units, modules.UnitName(name))
+			units = append(units, linux.UnitName(name))
 		}
 	}
 	slices.Sort(units)
 	files := allTextFiles
 	if t.Host.Guest() {
-		files = TextFilesOf(t.View)
+		files = textfiles.DirOf(t.View)
 	}
 	list := []string{
 		"--collector.systemd", "--collector.systemd.unit-include=" + strings.Join(slices.Compact(units), "|"),
@@ -124,7 +119,7 @@ func (e exporter) webArgument(ctx context.Context, o *runner.Observer) (string, 
 		if err != nil {
 			return "", err
 		}
-		if apt.Older(version, "1.5") {
+		if versions.Older(version, "1.5") {
 			flag = "--web.config="
 		}
 	}
@@ -201,7 +196,7 @@ var databasesTimer string
 func ensureTextMetrics(ctx context.Context, t *runner.Target) error {
 	if !t.Facts.Container && !t.Host.Guest() { // containers and guests use another host's kernel
 		// At each boot, this script checks whether the running kernel is the newest.
-		script := program.Script(metrics.Kernel(), TextFiles, `"$(uname -r)"`)
+		script := program.Script(metrics.Kernel(), textfiles.Dir, `"$(uname -r)"`)
 		if err := t.Ensure(ctx,
 			program.Install(),
 			modules.File{Path: configDir + "/kernel.sh", Content: script, Attributes: modules.Root(0o755)},
@@ -217,7 +212,7 @@ func ensureTextMetrics(ctx context.Context, t *runner.Target) error {
 	}
 	pg := runner.Section[*postgres.Role](t.View)
 	paths := pg.Paths(runner.Section[*cluster.Role](t.View).PostgresVersion, t.Cluster)
-	data := map[string]any{"Folder": configDir, "TextFiles": TextFiles, "Bin": paths.Bin, "Socket": paths.Socket,
+	data := map[string]any{"Folder": configDir, "TextFiles": textfiles.Dir, "Bin": paths.Bin, "Socket": paths.Socket,
 		"Port": pg.Port}
 	// This script runs every ten minutes. An exporter would keep a session in each database, and block DROP DATABASE.
 	script := program.Script(metrics.Databases(), `"$PSQL"`, configDir+"/databases.sql")

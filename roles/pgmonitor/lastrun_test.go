@@ -6,6 +6,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
+	"github.com/pgrun/pgrun/roles/internal/textfiles"
 	"github.com/pgrun/pgrun/roles/pgmonitor"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -16,7 +17,7 @@ func TestRecord(t *testing.T) {
 	if err := recorder.Record(t.Context(), h, last); err != nil || h.Log() != "" {
 		t.Fatalf("a host that nobody watches: %v\n%s", err, h.Log())
 	}
-	h.PutDir(pgmonitor.TextFiles, modules.Root(0o755))
+	h.PutDir(textfiles.Dir, modules.Root(0o755))
 	if err := recorder.Record(t.Context(), h, last); err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +31,7 @@ pgrun_run_changed_steps{user="corp\\ann@laptop",playbook="site.yml"} 3
 # TYPE pgrun_run_failed gauge
 pgrun_run_failed{user="corp\\ann@laptop",playbook="site.yml"} 1
 `
-	if got := h.Content(pgmonitor.TextFiles + "/pgrun_run.prom"); got != want {
+	if got := h.Content(textfiles.Dir + "/pgrun_run.prom"); got != want {
 		t.Errorf("got:\n%s", got)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 
+	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/derived"
@@ -26,7 +27,7 @@ func (r *Role) applyAlertmanager(ctx context.Context, t *runner.Target, private 
 	if err != nil {
 		return err
 	}
-	lacksTLS := apt.Older(version, "0.24")
+	lacksTLS := versions.Older(version, "0.24")
 	if t.Size(runner.Monitors) > 1 && lacksTLS {
 		t.Warn("each monitor host sends its own notifications, since Alertmanager %s cannot authenticate its peers", version)
 	}

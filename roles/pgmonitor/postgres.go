@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/pg/pgoptions"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
@@ -41,7 +42,7 @@ func countsStatements(v *runner.View) bool {
 func dataSource(port int) string {
 	return fmt.Sprintf("DATA_SOURCE_NAME=host=/var/run/postgresql port=%d user=%s dbname=postgres sslmode=disable application_name=%[2]s "+
 		"%[3]s default_transaction_read_only=on statement_timeout=10000 lock_timeout=2000",
-		port, user, modules.SafeSearchPath)
+		port, user, pgoptions.SafeSearchPath)
 }
 
 // defaultCollector matches the collectors that the exporter's --help lists as enabled by default. They differ between

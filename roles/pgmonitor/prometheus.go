@@ -15,6 +15,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/internal/packaged"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
@@ -41,10 +42,10 @@ var prometheusText string
 
 // refuseForeign refuses to overwrite a Prometheus or Alertmanager that pgrun did not set up.
 func refuseForeign(ctx context.Context, o *runner.Observer) error {
-	if err := service.RefuseForeign(ctx, o, prometheus, prometheusPath, fileHeader); err != nil {
+	if err := packaged.RefuseForeign(ctx, o, prometheus, prometheusPath, fileHeader); err != nil {
 		return err
 	}
-	return service.RefuseForeign(ctx, o, alertmanager, alertmanagerPath, fileHeader)
+	return packaged.RefuseForeign(ctx, o, alertmanager, alertmanagerPath, fileHeader)
 }
 
 // runMonitor runs Prometheus and Alertmanager.

@@ -12,10 +12,13 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/guard/plaintext"
 	"github.com/pgrun/pgrun/internal/service/alerts"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
-	"github.com/pgrun/pgrun/roles/pki"
+	"github.com/pgrun/pgrun/roles/internal/packaged"
+	"github.com/pgrun/pgrun/roles/internal/status/unitstatus"
+	"github.com/pgrun/pgrun/roles/internal/textfiles"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -32,7 +35,7 @@ func (r *Role) Actions() []runner.Action {
 			return t.Ensure(ctx,
 				certificateMetrics(t.View))
 		}},
-		{Name: pki.EnableAction, Wanted: watchesMemberTLS, Do: writeTargets},
+		{Name: plaintext.EnableAction, Wanted: watchesMemberTLS, Do: writeTargets},
 		{Name: "introduce", Wanted: watchesRotation, Do: writeOtherCAs},
 		{Name: "forget", Wanted: watchesRotation, Do: dropOldCAs},
 	}
@@ -71,7 +74,7 @@ func (r *Role) upgradePackages(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	packages.Latest = true
-	if err := t.Ensure(ctx, service.Install(t.View, packages)); err != nil {
+	if err := t.Ensure(ctx, packaged.Install(t.View, packages)); err != nil {
 		return err
 	}
 	return r.Apply(ctx, t)
@@ -88,7 +91,7 @@ func (r *Role) showStatus(ctx context.Context, o *runner.Observer) (runner.Statu
 		status.Add("PgBouncer's exporter", "no package")
 	}
 	for _, e := range expected {
-		down, err := service.DownAs(ctx, o, e.title, e.unitName(o.View)+".service",
+		down, err := unitstatus.DownAs(ctx, o, e.title, e.unitName(o.View)+".service",
 			runner.Finding{Code: fault.ServiceDown, Layer: runner.LayerMonitoring})
 		if err != nil {
 			return status, err
@@ -99,7 +102,7 @@ func (r *Role) showStatus(ctx context.Context, o *runner.Observer) (runner.Statu
 		return status, nil
 	}
 	for _, s := range []service.Service{r.prometheusService(), r.alertmanagerService()} {
-		down, err := service.Down(ctx, o, s.Title, s.Unit.Name+".service")
+		down, err := unitstatus.Down(ctx, o, s.Title, s.Unit.Name+".service")
 		if err != nil || len(down.Findings) > 0 {
 			status.AddFindings(down.Findings...)
 			return status, err
@@ -287,7 +290,7 @@ func clusterPrefix(cluster string, labels map[string]string) string {
 
 // Record writes the metrics of a run on monitored hosts.
 func (r *Role) Record(ctx context.Context, h modules.Host, last runner.LastRun) error {
-	if found, err := modules.Lookup(ctx, h, TextFiles+last.Suffix); err != nil || found == nil {
+	if found, err := modules.Lookup(ctx, h, textfiles.Dir+last.Suffix); err != nil || found == nil {
 		return err
 	}
 	failed := 0
@@ -307,6 +310,6 @@ func (r *Role) Record(ctx context.Context, h modules.Host, last runner.LastRun) 
 		fmt.Fprintf(&text, "# HELP %[1]s %[2]s\n# TYPE %[1]s gauge\n%[1]s{user=\"%[3]s\",playbook=\"%[4]s\"} %[5]d\n",
 			m.name, m.help, escape(last.User), escape(last.Playbook), m.value)
 	}
-	return h.WriteFile(ctx, modules.Content{Path: TextFiles + last.Suffix + "/pgrun_run.prom",
+	return h.WriteFile(ctx, modules.Content{Path: textfiles.Dir + last.Suffix + "/pgrun_run.prom",
 		Data: []byte(text.String()), Attributes: modules.Root(0o644)})
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/roles/internal/textfiles"
 	"github.com/pgrun/pgrun/roles/pgmonitor"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
@@ -25,7 +26,7 @@ func TestHostsExportSynchronousMode(t *testing.T) {
 		if steps, err := c.Apply(t, "db1", pgmonitor.Name, h, false); err != nil {
 			t.Fatalf("%v\n%s", err, steps)
 		}
-		text := h.Content(pgmonitor.TextFiles + "/synchronous.prom")
+		text := h.Content(textfiles.Dir + "/synchronous.prom")
 		if !strings.HasSuffix(text, fmt.Sprintf("\npgrun_synchronous_mode %d\n", test.want)) {
 			t.Errorf("%+v:\n%s", test, text)
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/textfiles"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -88,7 +89,7 @@ const defaultExpiryWarning = 30 * 24 * time.Hour
 // certificateMetrics writes the expiry times of the host's certificates as metrics. Only pgrun renews the certificates,
 // so the file is always current.
 func certificateMetrics(v *runner.View) modules.Module {
-	file := modules.File{Path: TextFilesOf(v) + "/pgrun_certificates.prom", Attributes: modules.Root(0o644)}
+	file := modules.File{Path: textfiles.DirOf(v) + "/pgrun_certificates.prom", Attributes: modules.Root(0o644)}
 	return modules.Func{Name: file.String(), Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		places := [][2]string{{"authority", pki.FolderOf(v).Authority()}}
 		for _, c := range v.Host.Certificates() {

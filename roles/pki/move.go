@@ -18,15 +18,9 @@ import (
 	"github.com/pgrun/pgrun/internal/guard/foreign"
 	"github.com/pgrun/pgrun/internal/guard/groups"
 	"github.com/pgrun/pgrun/internal/guard/plaintext"
+	"github.com/pgrun/pgrun/internal/host/checkmode"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
-)
-
-// The actions of steps 3 to 5.
-const (
-	EnableAction  = "enable-tls"
-	RequireAction = "require-tls"
-	FinishAction  = "finish-tls"
 )
 
 func (f Folder) moveRecord() string { return plaintext.ForMembers(string(f)).While }
@@ -64,7 +58,7 @@ func MayAdvance(ctx context.Context, o *runner.Observer) bool {
 // AllServeTLS reports whether every member's etcd or Patroni responds over TLS. In check mode the former steps have
 // not been taken, so it is assumed.
 func AllServeTLS(ctx context.Context, o *runner.Observer, role string) bool {
-	if _, isCheck := modules.Now(o.Reader); isCheck {
+	if _, isCheck := checkmode.Now(o.Reader); isCheck {
 		return true
 	}
 	all := listListeners(o.Peers(), role)
@@ -92,7 +86,7 @@ func hasPlainMembers(ctx context.Context, r modules.Reader, v *runner.View) bool
 
 func finishAction() runner.Action {
 	wanted := func(v *runner.View) bool { return WantsMove(v) || keepsPartnerRecord(v) }
-	return runner.Action{Name: FinishAction, Wanted: wanted, OneByOne: true, Due: finishDue, Do: finishMove}
+	return runner.Action{Name: plaintext.FinishAction, Wanted: wanted, OneByOne: true, Due: finishDue, Do: finishMove}
 }
 
 func finishDue(ctx context.Context, o *runner.Observer) (string, error) {
@@ -112,7 +106,7 @@ func hasMoved(ctx context.Context, o *runner.Observer) bool {
 	if !MayAdvance(ctx, o) || !AllServeTLS(ctx, o, "etcd") || !AllServeTLS(ctx, o, "patroni") {
 		return false
 	}
-	_, isCheck := modules.Now(o.Reader)
+	_, isCheck := checkmode.Now(o.Reader)
 	return isCheck || !isEtcdOpen(ctx, o, o.View)
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/guard/override"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/roles/internal/logins"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
@@ -20,7 +21,8 @@ func (r *Role) loginPolicy() logins.Policy {
 		return logins.Policy{}
 	}
 	p := logins.Policy{
-		ClientCA: string(r.ClientCA), Privileged: []string{Superuser, Replicator, RewindUser, Probe, Monitor, "pgbouncer"},
+		ClientCA: string(r.ClientCA), Privileged: []string{pgusers.Superuser, pgusers.Replicator, pgusers.RewindUser,
+			pgusers.Probe, pgusers.Monitor, "pgbouncer"},
 	}
 	for _, rule := range r.HBA {
 		network, _ := parseNetwork(rule.Address) // Validate reports an invalid one

@@ -11,7 +11,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/logins"
-	"github.com/pgrun/pgrun/roles/postgres/internal/objects"
+	"github.com/pgrun/pgrun/roles/internal/postgres/objects"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -288,14 +288,4 @@ func (r Rule) typeMismatch() string {
 		return "gss does not work with type local"
 	}
 	return ""
-}
-
-// Inside returns the cluster's members and load balancers.
-func Inside(v *runner.View) []runner.Peer {
-	return slices.DeleteFunc(v.Peers(), func(p runner.Peer) bool { return !p.In("postgres") && !p.In("balancers") })
-}
-
-// Single returns the CIDR that contains only the host's address.
-func Single(p runner.Peer) string {
-	return netip.PrefixFrom(p.Address, p.Address.BitLen()).String()
 }

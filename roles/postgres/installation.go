@@ -6,15 +6,15 @@ import (
 	"path"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/host/datadir"
+	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/roles/internal/timezones"
-	"github.com/pgrun/pgrun/roles/postgres/internal/storage"
-	"github.com/pgrun/pgrun/roles/postgres/internal/tuning"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -70,7 +70,7 @@ func (r *Role) installationFor(major int, name string) Installation {
 
 func (r *Role) findRunning(ctx context.Context, reader modules.Reader, wanted int, name string) (Installation, error) {
 	list := []Installation{r.installationFor(wanted, name)}
-	for major := cluster.OldestPostgres; major <= cluster.NewestPostgres; major++ {
+	for major := versions.OldestPostgres; major <= versions.NewestPostgres; major++ {
 		other := r.installationFor(major, name)
 		other.Packages = (&Role{}).PackageNames(major) // postgres.packages apply only to the inventory's version
 		list = append(list, other)
@@ -133,21 +133,6 @@ func (r *Role) RefuseSettings(ctx context.Context, t *runner.Target) error {
 	return errors.Join(missing, r.tuningParameters().Check(ctx, t, r.tuningServer(wanted)))
 }
 
-// InstalledLibraries returns a value of shared_preload_libraries without the libraries that a major version lacks.
-func InstalledLibraries(ctx context.Context, r modules.Reader, major int, value string) (string, error) {
-	var installed []string
-	for _, name := range tuning.Elements("shared_preload_libraries", value) {
-		there, err := tuning.HasLibrary(ctx, r, major, name)
-		if err != nil {
-			return "", err
-		}
-		if there {
-			installed = append(installed, `"`+name+`"`)
-		}
-	}
-	return strings.Join(installed, ","), nil
-}
-
 // Installation returns the step that installs the PostgreSQL packages. It refuses a host that has conflicting data or a
 // conflicting server.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
@@ -158,7 +143,7 @@ func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Mo
 	if err := storage.RefuseDebianCluster(ctx, o, r.Port, wanted.Data); err != nil {
 		return nil, err
 	}
-	switch why, err := modules.Unmounted(ctx, o, wanted.Data); {
+	switch why, err := datadir.Unmounted(ctx, o, wanted.Data); {
 	case err != nil:
 		return nil, err
 	case why != "":

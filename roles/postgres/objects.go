@@ -5,19 +5,11 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
-	"github.com/pgrun/pgrun/roles/postgres/internal/objects"
+	"github.com/pgrun/pgrun/roles/internal/postgres/objects"
 	"github.com/pgrun/pgrun/runner"
-)
-
-// The database roles that Patroni and pgrun use.
-const (
-	Superuser  = objects.Superuser
-	Replicator = objects.Replicator
-	RewindUser = objects.RewindUser
-	Probe      = objects.Probe
-	Monitor    = "pgrun_monitor"
 )
 
 // DatabaseRole is a role inside the database server.
@@ -175,9 +167,9 @@ func (e *Extension) UnmarshalText(text []byte) error {
 // wantedObjects returns the database objects that the inventory describes.
 func (r *Role) wantedObjects() *objects.Wanted {
 	return &objects.Wanted{
-		Roles: mapSlice(r.Roles, DatabaseRole.toObject), Databases: mapSlice(r.Databases, Database.toObject),
-		Tablespaces: mapSlice(r.Tablespaces, func(s Tablespace) objects.Tablespace { return objects.Tablespace(s) }),
-		Extensions:  mapSlice(r.Extensions, Extension.toObject), Parameters: r.effectiveParameters(),
+		Roles: lists.Map(r.Roles, DatabaseRole.toObject), Databases: lists.Map(r.Databases, Database.toObject),
+		Tablespaces: lists.Map(r.Tablespaces, func(s Tablespace) objects.Tablespace { return objects.Tablespace(s) }),
+		Extensions:  lists.Map(r.Extensions, Extension.toObject), Parameters: r.effectiveParameters(),
 	}
 }
 
@@ -190,14 +182,11 @@ func (d Database) toObject() objects.Database {
 		Name: d.Name, Owner: d.Owner, Tablespace: d.Tablespace, State: d.State, DropData: d.DropData,
 		Encoding: d.Encoding, Locale: d.Locale, LocaleProvider: d.LocaleProvider, ICULocale: d.ICULocale,
 		ICURules: d.ICURules, BuiltinLocale: d.BuiltinLocale, Settings: d.Settings,
-		Extensions: mapSlice(d.Extensions, Extension.toObject),
-		Schemas:    mapSlice(d.Schemas, func(s Schema) objects.Schema { return objects.Schema(s) }),
-		Grants:     mapSlice(d.Grants, func(g Grant) objects.Grant { return objects.Grant(g) }),
+		Extensions: lists.Map(d.Extensions, Extension.toObject),
+		Schemas:    lists.Map(d.Schemas, func(s Schema) objects.Schema { return objects.Schema(s) }),
+		Grants:     lists.Map(d.Grants, func(g Grant) objects.Grant { return objects.Grant(g) }),
 	}
 }
-
-// Admission reports whether a cluster may get its first roles and databases for applications.
-type Admission func(context.Context, *runner.Target) bool
 
 // Objects makes the database roles, databases and extensions match the inventory. It must run on the leader. It refuses
 // impossible changes before changing anything.
@@ -206,15 +195,9 @@ type Admission func(context.Context, *runner.Target) bool
 // the inventory. "admits" decides whether the cluster may get its first application role or database; if it returns
 // false, the inventory's objects are skipped.
 func (r *Role) Objects(ctx context.Context, t *runner.Target, s Server, own []DatabaseRole, report bool,
-	admits Admission,
+	admits func(context.Context, *runner.Target) bool,
 ) error {
-	return r.wantedObjects().Ensure(ctx, t, s, mapSlice(own, DatabaseRole.toObject), report, admits)
-}
-
-// EnsureOwn creates only the database roles that Patroni and pgrun use, and the objects that pgrun itself needs (see
-// [Claimed]).
-func EnsureOwn(ctx context.Context, t *runner.Target, s Server, own []DatabaseRole) error {
-	return objects.EnsureOwn(ctx, t, s, mapSlice(own, DatabaseRole.toObject))
+	return r.wantedObjects().Ensure(ctx, t, s, lists.Map(own, DatabaseRole.toObject), report, admits)
 }
 
 // RefuseUncreatable refuses new databases whose tablespace or ICU locale the leader does not have.
@@ -240,42 +223,6 @@ func (r *Role) CheckObjects(ctx context.Context, t *runner.Target, leader Server
 		return nil // that package may provide the extension
 	}
 	return wanted.RefuseUnavailable(ctx, t, leader)
-}
-
-// UpdateExtensions updates a database's outdated extensions. It skips an extension if the update script could call code
-// written by a non-superuser. For each skipped extension, it returns an error with the reason and the remedy. The
-// updates commit without waiting for a synchronous replica.
-func (s Server) UpdateExtensions(ctx context.Context, h modules.Host, database string) (left []error) {
-	return objects.UpdateExtensions(ctx, h, s, database)
-}
-
-// Admitted returns the steps that let Patroni log in to a server restored from a backup. The steps set the passwords of
-// Patroni's database roles while the server is still isolated.
-func Admitted(t *runner.Target, s Server, own []DatabaseRole) []modules.Module {
-	return objects.Admitted(t, s, mapSlice(own, DatabaseRole.toObject))
-}
-
-// Claimed returns the database roles and SQL objects needed by the services that pgrun installs, such as PgBouncer.
-func Claimed(v *runner.View) ([]DatabaseRole, []runner.Object) {
-	roles, claimed := objects.Claimed(v)
-	return mapSlice(roles, func(role objects.Role) DatabaseRole { return DatabaseRole(role) }), claimed
-}
-
-// Encodable reports whether a password is printable ASCII.
-func Encodable(password string) bool { return objects.Encodable(password) }
-
-// Verifies reports whether a stored verifier matches the password.
-func Verifies(stored, password string) bool { return objects.Verifies(stored, password) }
-
-// Own returns Patroni's superuser, replication and rewind roles, with the attributes that Patroni gives them at
-// bootstrap. pgrun needs these definitions because a cluster that Patroni took over may lack the roles.
-func Own(superuser, replication, rewind config.Secret) []DatabaseRole {
-	return []DatabaseRole{
-		{Name: Superuser, Password: superuser, Superuser: true,
-			CreateDB: true, CreateRole: true, Replication: true, BypassRLS: true},
-		{Name: Replicator, Password: replication, Replication: true, ValidUntil: "infinity"},
-		{Name: RewindUser, Password: rewind, ValidUntil: "infinity"},
-	}
 }
 
 // Logins returns the inventory's roles that can log in with a password, database owners first.

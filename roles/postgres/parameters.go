@@ -6,18 +6,11 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
-	"github.com/pgrun/pgrun/roles/postgres/internal/storage"
-	"github.com/pgrun/pgrun/roles/postgres/internal/tuning"
+	"github.com/pgrun/pgrun/roles/internal/postgres/tuning"
 	"github.com/pgrun/pgrun/runner"
-)
-
-const (
-	// NoArchive is an archive_command that succeeds and keeps nothing.
-	NoArchive = tuning.NoArchive
-	// LogDirectory is the directory that Debian's packages create for PostgreSQL's log.
-	LogDirectory = storage.LogDirectory
 )
 
 func (r *Role) tuningParameters() tuning.Parameters { return r.Parameters }
@@ -53,7 +46,7 @@ type Default struct {
 // Defaults returns the settings that all members share unless postgres.parameters overrides them. The configuration
 // reference lists them.
 func (*Role) Defaults() []Default {
-	return mapSlice(tuning.Defaults(), func(d tuning.Default) Default { return Default(d) })
+	return lists.Map(tuning.Defaults(), func(d tuning.Default) Default { return Default(d) })
 }
 
 // Machine holds the host resources that settings are derived from.
@@ -81,10 +74,6 @@ func (r *Role) Local(m Machine) map[string]string {
 		CPUs: m.CPUs, Memory: m.Memory, Disk: m.Disk, HasWALDisk: m.hasWALDisk,
 	})
 }
-
-// Shown reports whether a setting's value may appear in messages, diffs and logs. vartype is from pg_settings, or ""
-// for a setting that the server does not know.
-func Shown(name, vartype string) bool { return tuning.Shown(name, vartype) }
 
 // PluginLacks lists what the operator must change in the inventory before a logical decoding output plugin can be used.
 // The host's server must be running.

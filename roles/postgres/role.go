@@ -9,14 +9,14 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/ldapwatch"
 	"github.com/pgrun/pgrun/roles/internal/logins"
+	"github.com/pgrun/pgrun/roles/internal/postgres/objects"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
+	"github.com/pgrun/pgrun/roles/internal/postgres/tuning"
 	"github.com/pgrun/pgrun/roles/internal/timezones"
-	"github.com/pgrun/pgrun/roles/postgres/internal/objects"
-	"github.com/pgrun/pgrun/roles/postgres/internal/storage"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -118,21 +118,15 @@ func (r *Role) Adapt(sections map[string]runner.Role) runner.Role {
 	return &adapted
 }
 
-// Told is the information that database hosts publish for the poolers, which divide the connections among themselves.
-type Told struct {
-	MaxConnections int      `json:"max_connections"`
-	Databases      []string `json:"databases"`
-}
-
-// Publish returns the values that this host makes known to the other hosts: those of [Told], and the rules of
+// Publish returns the values that this host makes known to the other hosts: its limits, and the rules of
 // postgres.hba without their secrets.
 func (r *Role) Publish(*runner.View) any {
-	told := Told{r.MaxConnections(), r.DatabaseNames()}
+	told := tuning.Limits{MaxConnections: r.MaxConnections(), Databases: r.DatabaseNames()}
 	if len(r.HBA) == 0 {
 		return told
 	}
 	return struct {
-		Told
+		tuning.Limits
 		logins.Published
 	}{told, logins.Published{Logins: r.loginPolicy()}}
 }
@@ -222,7 +216,7 @@ func (r *Role) ValidateSecrets(v *runner.View) {
 	}
 	for i, role := range r.Roles {
 		key := fmt.Sprintf("roles[%d].password", i)
-		if !Encodable(role.Password.Reveal()) {
+		if !objects.Encodable(role.Password.Reveal()) {
 			v.Problem(key, "%v", objects.ErrPasswordCharacters)
 		} else if short := role.Password.Short(); short != "" {
 			v.Problem(key, "%s", short)
@@ -272,8 +266,4 @@ func (r *Role) runPreflight(ctx context.Context, t *runner.Target) error {
 		return nil
 	}
 	return r.tuningParameters().Check(ctx, t, r.tuningServer(wanted))
-}
-
-func mapSlice[A, B any](list []A, convert func(A) B) []B {
-	return lists.Map(list, convert)
 }

@@ -11,9 +11,8 @@ import (
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
-	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/postgres/internal/objects"
-	"github.com/pgrun/pgrun/roles/postgres/internal/storage"
+	"github.com/pgrun/pgrun/roles/internal/postgres/objects"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -78,47 +77,6 @@ func (r *Role) storageLayout(paths Paths) storage.Layout {
 	}
 	return l
 }
-
-// HoldsData reports whether a directory contains a database cluster.
-func HoldsData(ctx context.Context, r modules.Reader, dir string) (bool, error) {
-	return storage.HoldsData(ctx, r, dir)
-}
-
-// MountedAt returns the number of the device that is mounted at a directory, or "".
-func MountedAt(ctx context.Context, r modules.Reader, dir string) (string, error) {
-	return storage.MountedAt(ctx, r, dir)
-}
-
-// Immovable returns why a directory with data cannot be renamed, or "" if it can.
-func Immovable(ctx context.Context, r modules.Reader, dir string) (string, error) {
-	return storage.Immovable(ctx, r, dir)
-}
-
-// Link is a symbolic link from the data directory to a directory outside it.
-type Link = storage.Link
-
-// TablespaceLinks returns the links in a data directory's pg_tblspc.
-func TablespaceLinks(ctx context.Context, r modules.Reader, data string) ([]Link, error) {
-	return storage.TablespaceLinks(ctx, r, data)
-}
-
-// TablespacesOf returns the tablespace directories of a data directory.
-func TablespacesOf(ctx context.Context, r modules.Reader, data string) ([]string, error) {
-	return storage.TablespacesOf(ctx, r, data)
-}
-
-// RefuseLocations refuses directories that cannot hold tablespaces for a data directory.
-func RefuseLocations(ctx context.Context, o *runner.Observer, data string, locations []string) error {
-	return storage.RefuseLocations(ctx, o, data, locations)
-}
-
-// EnsureLocations creates the tablespace directories. Call [RefuseLocations] first.
-func EnsureLocations(ctx context.Context, t *runner.Target, locations []string) error {
-	return storage.EnsureLocations(ctx, t, locations)
-}
-
-// FoldersTag is the Patroni tag in which a member lists the tablespace directories that it has created.
-const FoldersTag = objects.FoldersTag
 
 // Tablespace is a directory outside the data directory that can hold databases and tables.
 type Tablespace struct {
@@ -208,7 +166,7 @@ func (r *Role) refuseUnprepared(ctx context.Context, o *runner.Observer, data st
 	if n, err := rest.Of(o.Host).Node(ctx, o); err != nil || !n.TakesWrites() {
 		return ctx.Err()
 	}
-	has, err := TablespacesOf(ctx, o, data)
+	has, err := storage.TablespacesOf(ctx, o, data)
 	for _, location := range r.Locations() {
 		if err == nil && !slices.Contains(has, location) {
 			err = objects.RefuseUnreached(ctx, o, o, location)

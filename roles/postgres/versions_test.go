@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/internal/postgres/pgserver"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -40,7 +41,7 @@ func TestRoomForLocksStaysInVersion19(t *testing.T) {
 
 func TestVersionOfAPrerelease(t *testing.T) {
 	for _, version := range []string{"19~rc1-1", "19~beta3-1.pgdg24.04+1", "19.0-1"} {
-		if got, err := postgres.ServerVersion(version); got != 190000 {
+		if got, err := pgserver.VersionNumber(version); got != 190000 {
 			t.Errorf("%s: %d, %v", version, got, err)
 		}
 	}

@@ -7,8 +7,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/internal/packaged"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -213,7 +215,7 @@ func (s Service) runUpgrade(ctx context.Context, t *runner.Target) error {
 	if t.Check && change != nil && s.Versions == nil {
 		t.Plan(s.Outage, "%s restarts: %s", s.Title, change.Summary)
 	}
-	if err := t.Ensure(ctx, Install(t.View, s.latestPackages())); err != nil {
+	if err := t.Ensure(ctx, packaged.Install(t.View, s.latestPackages())); err != nil {
 		return err
 	}
 	if err := s.activateInstalled(ctx, t); err != nil || t.Check {
@@ -223,7 +225,7 @@ func (s Service) runUpgrade(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	t.Report(s.Title+" "+apt.FromTo(before, after), 0)
+	t.Report(s.Title+" "+versions.FromTo(before, after), 0)
 	return nil
 }
 

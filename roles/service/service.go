@@ -5,21 +5,18 @@ package service
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"io/fs"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/internal/base/lists"
-	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/aptrepo"
 	"github.com/pgrun/pgrun/roles/internal/journald"
-	"github.com/pgrun/pgrun/roles/internal/reload"
+	"github.com/pgrun/pgrun/roles/internal/packaged"
+	"github.com/pgrun/pgrun/roles/internal/status/unitstatus"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -41,8 +38,8 @@ type Service struct {
 	// More lists further units of the service. A change to their files also makes a restart due, and the Restart function
 	// must restart them.
 	More []modules.Service
-	// Proof lets the built-in roles have their reloads verified, and rolled back if they fail.
-	Proof *reload.Proof
+	// Proof, if set, verifies each reload, and rolls it back if it fails.
+	Proof Proof
 
 	// PackagesOn replaces Packages for a service whose packages differ between systems.
 	PackagesOn func(runner.Facts) apt.Packages
@@ -85,7 +82,7 @@ func (s Service) Apply(ctx context.Context, t *runner.Target, files ...modules.M
 	if err := s.RefuseOld(ctx, t.Observer); err != nil {
 		return err
 	}
-	if err := t.Ensure(ctx, Install(t.View, s.Packages)); err != nil {
+	if err := t.Ensure(ctx, packaged.Install(t.View, s.Packages)); err != nil {
 		return err
 	}
 	if err := s.RefuseOld(ctx, t.Observer); err != nil { // apt may have had no package lists before
@@ -107,7 +104,7 @@ func (s Service) loadFiles(ctx context.Context, t *runner.Target, files ...modul
 	if s.Proof == nil {
 		return t.Ensure(ctx, append(files, s.Running())...)
 	}
-	return s.Proof.Guard(s.Title, s.Running()).Ensure(ctx, t, files...)
+	return s.Proof.EnsureVerified(ctx, t, s.Title, s.Running(), files...)
 }
 
 // forSystem returns the service with the packages for this operating system.
@@ -141,7 +138,7 @@ func (s Service) Running() modules.Service {
 }
 
 func (s Service) dropInDir() string {
-	return "/etc/systemd/system/" + modules.UnitName(s.Unit.Name) + ".d"
+	return "/etc/systemd/system/" + linux.UnitName(s.Unit.Name) + ".d"
 }
 
 func (s Service) dropInPath() string { return s.dropInDir() + "/pgrun.conf" }
@@ -150,6 +147,15 @@ func (s Service) latestPackages() apt.Packages {
 	packages := s.Packages
 	packages.Latest = true
 	return packages
+}
+
+// Proof has a service load its files, and checks that the service has accepted them. title names it in messages.
+type Proof interface {
+	// EnsureVerified runs the steps that write the unit's files, and then has the unit running with them.
+	EnsureVerified(ctx context.Context, t *runner.Target, title string, unit modules.Service,
+		files ...modules.Module) error
+	// ReloadVerified reloads the unit.
+	ReloadVerified(ctx context.Context, t *runner.Target, h modules.Host, title string, unit modules.Service) error
 }
 
 // Recovery is how long a service may take to become healthy after a crash.
@@ -175,7 +181,7 @@ func (s Service) awaitHealthy(ctx context.Context, t *runner.Target) error {
 
 // whyUnhealthy returns what is wrong with the service, or "" if it is healthy.
 func (s Service) whyUnhealthy(ctx context.Context, o *runner.Observer) string {
-	status, err := Down(ctx, o, s.Title, s.Unit.Name)
+	status, err := unitstatus.Down(ctx, o, s.Title, s.Unit.Name)
 	if err == nil && len(status.Findings) == 0 && s.Well != nil {
 		err = s.Well(ctx, o)
 	}
@@ -219,57 +225,13 @@ func (s Service) RunInstalled(ctx context.Context, t *runner.Target) error {
 					if s.Proof == nil {
 						return h.Job(ctx, s.Unit.Name, "reload")
 					}
-					return s.Proof.Guard(s.Title, s.Running()).Reload(ctx, t, h)
+					return s.Proof.ReloadVerified(ctx, t, h, s.Title, s.Running())
 				},
 			}, nil
 		},
 	}, modules.Until{
 		Name: "the installed version runs", Met: s.versionMismatch, Failed: journald.CrashLoop(t.Host.Name, s.Unit.Name),
 	})
-}
-
-// Socket is a listening socket.
-type Socket struct {
-	Inode string
-	Local bool // bound to a loopback address
-}
-
-// Listening returns a protocol's listening sockets, by port. The protocol is tcp, udp or raw; for raw, the keys are IP
-// protocol numbers.
-func Listening(ctx context.Context, r modules.Reader, protocol string) (map[int]Socket, error) {
-	// Socket states in the kernel's notation: TCP_LISTEN, and TCP_CLOSE for unconnected sockets.
-	state := map[string]string{"tcp": "0A", "udp": "07", "raw": "07"}[protocol]
-	listening := map[int]Socket{}
-	for _, table := range []string{"/proc/net/" + protocol, "/proc/net/" + protocol + "6"} {
-		text, err := r.ReadFile(ctx, table, 16<<20)
-		if errors.Is(err, fs.ErrNotExist) { // no IPv6
-			continue
-		}
-		if err != nil {
-			return nil, fmt.Errorf("cannot list the listening sockets: %w", err)
-		}
-		parseListening(string(text), state, listening)
-	}
-	return listening, nil
-}
-
-// loopback matches 127.0.0.0/8 and ::1 as the kernel writes them.
-var loopback = regexp.MustCompile(`^(0{24}01000000|(0{16}FFFF0000)?[0-9A-F]{6}7F)$`)
-
-// parseListening reads the kernel's table of sockets: the local address is hexadecimal.
-func parseListening(text, state string, into map[int]Socket) {
-	for line := range strings.Lines(text) {
-		fields := strings.Fields(line)
-		if len(fields) < 10 || fields[3] != state {
-			continue
-		}
-		address, hex, _ := strings.Cut(fields[1], ":")
-		port, err := strconv.ParseInt(hex, 16, 32)
-		if known, twice := into[int(port)]; err != nil || twice && !known.Local {
-			continue
-		}
-		into[int(port)] = Socket{Inode: fields[9], Local: loopback.MatchString(address)}
-	}
 }
 
 // RefuseOld refuses a version older than s.Oldest. It checks the installed version or, if there is none, apt's
@@ -283,7 +245,7 @@ func (s Service) RefuseOld(ctx context.Context, o *runner.Observer) error {
 	switch {
 	case err != nil:
 		return err
-	case apt.Older(version, s.Oldest): // site.yml never upgrades, even if a newer version is available
+	case versions.Older(version, s.Oldest): // site.yml never upgrades, even if a newer version is available
 		return runner.Refusing("%s on %s is %s, but pgrun needs %s or later", s.Title, o.Host.Name, version, s.Oldest).
 			Next("to remove the package, run `apt-get remove --allow-change-held-packages %s` on %s", name, o.Host.Name).
 			Next("make sure that apt_repo names a source that has a newer version, such as pgdg")
@@ -293,7 +255,7 @@ func (s Service) RefuseOld(ctx context.Context, o *runner.Observer) error {
 	if version, err = aptrepo.Offered(ctx, o, name); err != nil {
 		return err
 	}
-	if !apt.Older(version, s.Oldest) {
+	if !versions.Older(version, s.Oldest) {
 		return nil
 	}
 	return runner.Refusing("apt offers %s %s on %s, but pgrun needs %s or later", s.Title, version, o.Host.Name, s.Oldest).

@@ -10,44 +10,18 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
+	"github.com/pgrun/pgrun/internal/service/etcd/journalkey"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // header is the JSON field that holds the runner.Journal; all other fields are the procedure's data.
 const header = "journal"
 
-func stateKey(v *runner.View) []byte { return []byte("/pgrun/" + v.Cluster + "/restore") }
-
-// Read returns the state of the unfinished procedure, such as a restore, or nil if there is none.
-func Read(ctx context.Context, etcd api.Client, v *runner.View) (*runner.Journal, error) {
-	return parseState(etcd.Get(ctx, stateKey(v)))
-}
-
-// Glance is like Read, but needs no quorum, and does not wait long for a member.
-func Glance(ctx context.Context, etcd api.Client, v *runner.View) (*runner.Journal, error) {
-	etcd.Deadline = api.ShortDeadline
-	return parseState(etcd.Glance(ctx, stateKey(v)))
-}
-
-func parseState(kv api.KeyValue, exists bool, err error) (*runner.Journal, error) {
-	if err != nil {
-		return nil, err
-	}
-	if !exists {
-		return nil, nil
-	}
-	var stored struct{ Journal *runner.Journal }
-	err = json.Unmarshal(kv.Value, &stored)
-	if err == nil && stored.Journal == nil {
-		stored.Journal, err = migrateRestore(kv.Value)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("cannot read the procedure state in etcd (%s): %w", kv.Key, err)
-	}
-	stored.Journal.Data, stored.Journal.Revision = kv.Value, kv.Revision
-	return stored.Journal, nil
+// Read returns the state of the unfinished procedure, or nil if there is none. It needs etcd's quorum.
+func Read(ctx context.Context, r modules.Reader, v *runner.View) (*runner.Journal, error) {
+	return journalkey.Read(ctx, api.Of(v, r.Get), v)
 }
 
 // Write stores the procedure state and updates its revision. It fails if the key has changed since j was read, or if j
@@ -77,12 +51,12 @@ func Close(ctx context.Context, h modules.Host, v *runner.View, j *runner.Journa
 }
 
 func swapState(ctx context.Context, h modules.Host, v *runner.View, j *runner.Journal, value []byte) error {
-	revision, swapped, err := api.Of(v, h.Send).Swap(ctx, stateKey(v), j.Revision, value)
+	revision, swapped, err := api.Of(v, h.Send).Swap(ctx, journalkey.Of(v), j.Revision, value)
 	if err != nil {
 		return err
 	}
 	if !swapped {
-		return runner.Refusing("another run has changed the procedure state of %s in etcd (%s)", v.Cluster, stateKey(v)).
+		return runner.Refusing("another run has changed the procedure state of %s in etcd (%s)", v.Cluster, journalkey.Of(v)).
 			Because("%s would continue from a stale state", j.Procedure).
 			Next("to see the open procedure, run `pgrun status`").Next("run this again if it is still needed")
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/spelling"
 )
 
 // Setting is a valid line of the file.
@@ -107,7 +108,7 @@ func explainUnknown(name string, known []string) error {
 		"listen_addr", "logfile", "pidfile", "syslog", "unix_socket_dir", "unix_socket_group", "unix_socket_mode", "user":
 		return errors.New("cannot be changed, since pgrun relies on its value: remove it")
 	default:
-		return fmt.Errorf("is not a setting that pgrun passes on to PgBouncer%s", config.Suggest(name, known))
+		return fmt.Errorf("is not a setting that pgrun passes on to PgBouncer%s", spelling.Suggest(name, known))
 	}
 	return fmt.Errorf("is managed by pgrun: use %s instead", key)
 }
