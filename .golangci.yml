@@ -143,7 +143,6 @@ linters:
             - github.com/pgrun/pgrun/inventory$
             - github.com/pgrun/pgrun/modules
             - github.com/pgrun/pgrun/playbooks$
-            - github.com/pgrun/pgrun/roles/etcd/api$
             - github.com/pgrun/pgrun/runner$
           deny: *ours
         config:

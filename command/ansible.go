@@ -20,6 +20,8 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/vault"
+	"github.com/pgrun/pgrun/internal/base/inputfile"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner/control"
@@ -59,7 +61,7 @@ func hasFlag(cmd *cli.Command, name string) bool {
 }
 
 func warnf(c *cli.Context, format string, args ...any) {
-	fmt.Fprintf(c.App.ErrWriter, "warning: %s\n", config.Printable(fmt.Sprintf(format, args...)))
+	fmt.Fprintf(c.App.ErrWriter, "warning: %s\n", quote.Printable(fmt.Sprintf(format, args...)))
 }
 
 // useSettings reads Ansible's settings and uses them as defaults for unset flags. An invalid setting causes only a
@@ -129,7 +131,7 @@ func flagDefaults(c *cli.Context) []flagDefault {
 func presentFile(s ansiblecfg.Setting) (string, error) {
 	file, err := os.Open(s.Path())
 	if err != nil {
-		return "", fmt.Errorf("%s: %w", s.Path(), config.Reason(err))
+		return "", fmt.Errorf("%s: %w", s.Path(), inputfile.Reason(err))
 	}
 	return s.Path(), file.Close()
 }

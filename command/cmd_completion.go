@@ -19,10 +19,11 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/osfile"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 	"github.com/pgrun/pgrun/internal/playbookinfo"
+	"github.com/pgrun/pgrun/internal/service/drillkit"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
-	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner/control"
 )
 
@@ -250,7 +251,7 @@ func fixedValues(name string) []string {
 	case "topology":
 		return append(scaffold.Topologies(), scaffold.AWSTopology)
 	case "kill":
-		return []string{service.Leader, service.Host, service.Replica, service.Balancer, service.Etcd}
+		return []string{drillkit.Leader, drillkit.Host, drillkit.Replica, drillkit.Balancer, drillkit.Etcd}
 	}
 	return nil
 }
@@ -348,7 +349,7 @@ func (t completer) clusterNames() []string {
 func (t completer) objectNames(key string) []string {
 	var objects []*yaml.Node
 	for _, host := range t.loadHosts() {
-		if _, list := config.Get(host.Section("postgres"), key); list != nil {
+		if _, list := yamlnode.Get(host.Section("postgres"), key); list != nil {
 			objects = append(objects, list.Content...)
 		}
 	}
@@ -358,7 +359,7 @@ func (t completer) objectNames(key string) []string {
 func namesIn(mappings []*yaml.Node) []string {
 	var found []string
 	for _, mapping := range mappings {
-		if _, name := config.Get(mapping, "name"); name != nil && name.ShortTag() == "!!str" {
+		if _, name := yamlnode.Get(mapping, "name"); name != nil && name.ShortTag() == "!!str" {
 			found = append(found, name.Value)
 		}
 	}

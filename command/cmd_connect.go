@@ -20,7 +20,8 @@ import (
 	"github.com/pgrun/pgrun/command/internal/connstring"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/quote"
-	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/internal/base/spelling"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/runner/control"
 )
 
@@ -108,7 +109,7 @@ func checkConnectFlags(c *cli.Context) error {
 	case !slices.Contains([]string{"text", "json", "string"}, output):
 		return usagef("--output %s: must be text, json or string", output)
 	case c.IsSet("driver") && !isKnown:
-		return usagef("there is no driver %q%s", c.String("driver"), config.DidYouMean(c.String("driver"), names))
+		return usagef("there is no driver %q%s", c.String("driver"), spelling.DidYouMean(c.String("driver"), names))
 	case c.Bool("exec") && slices.ContainsFunc([]string{"driver", "output", "ca-file"}, c.IsSet):
 		return usagef("--exec starts psql and prints no settings: leave out --driver, --output and --ca-file")
 	}
@@ -209,12 +210,12 @@ func chooseCluster(clusters []control.Access, name string) (control.Access, erro
 	if name == "" {
 		return control.Access{}, usagef("which cluster? --cluster takes one of: %s", strings.Join(names, ", "))
 	}
-	return control.Access{}, usagef("the inventory has no cluster %q%s", name, config.DidYouMean(name, names))
+	return control.Access{}, usagef("the inventory has no cluster %q%s", name, spelling.DidYouMean(name, names))
 }
 
 // execPsql uses IP addresses, since the operator's machine may not have the clients' DNS.
 func (p *program) execPsql(c *cli.Context, cluster access.Cluster, request access.Request) (err error) {
-	if request.Role == postgres.Superuser {
+	if request.Role == pgusers.Superuser {
 		if request.Password, err = cluster.ReadSuperuserPassword(c.Context); err != nil {
 			return err
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/command/internal/scaffold"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/aws/awstest"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 	"github.com/pgrun/pgrun/internal/run/openssh"
 	"github.com/pgrun/pgrun/inventory"
 )
@@ -83,7 +84,7 @@ func TestTheSecondRegionIsTheStandbyCluster(t *testing.T) {
 	problems := &config.Problems{}
 	var standby []string
 	for _, h := range inventory.LoadBeside(dir, []string{filepath.Join(dir, "inventory")}, nil, problems).Hosts {
-		if _, name := config.Get(h.Section("cluster"), "name"); name.Value == "orders-dr" {
+		if _, name := yamlnode.Get(h.Section("cluster"), "name"); name.Value == "orders-dr" {
 			standby = append(standby, h.Name)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/spelling"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/control"
@@ -131,7 +132,7 @@ func (p *program) showHost(inv *inventory.Inventory, name string, show func(io.W
 		return show(p.stdout, host)
 	}
 	names := lists.Map(inv.Hosts, func(host *inventory.Host) string { return host.Name })
-	return usagef("the inventory has no host %q%s", name, config.DidYouMean(name, names))
+	return usagef("the inventory has no host %q%s", name, spelling.DidYouMean(name, names))
 }
 
 // showPorts prints a table of the ports that services listen on, and who needs access to them.

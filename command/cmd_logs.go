@@ -14,8 +14,8 @@ import (
 
 	"github.com/pgrun/pgrun/command/internal/logmerge"
 	"github.com/pgrun/pgrun/command/internal/window"
-	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/spelling"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/control"
@@ -139,7 +139,7 @@ func parseServices(names []string) ([]hostlog.Service, error) {
 		}
 		if !slices.Contains(hostlog.Services(), service) {
 			return nil, usagef("--service: unknown service %q%s: choose from %s", name,
-				config.DidYouMean(name, serviceNames()), strings.Join(serviceNames(), ", "))
+				spelling.DidYouMean(name, serviceNames()), strings.Join(serviceNames(), ", "))
 		}
 		services = append(services, service)
 	}

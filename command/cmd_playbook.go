@@ -20,6 +20,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/ansible/tasks/taskload"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
@@ -66,7 +67,8 @@ func (p *program) prepareAndRun(c *cli.Context, options control.Options) error {
 		options.ReadAnswer = readWithHiddenPrompt
 	}
 	plan, err := control.Prepare(c.Context, options)
-	if c.Bool("syntax-check") && options.Playbook.Library != nil && len(options.Playbook.Library.Unsupported) > 0 {
+	if c.Bool("syntax-check") && options.Playbook.Library != nil &&
+		len(taskload.LibraryOf(options.Playbook.Library).Unsupported) > 0 {
 		p.printFirstWarnings(options.Problems, math.MaxInt)
 	} else {
 		p.printWarnings(options.Problems)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/aws"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner/report"
 )
@@ -57,7 +58,7 @@ func (p *program) putSecrets(c *cli.Context) error {
 		return err
 	}
 	dir := cmp.Or(c.String("from"), filepath.Join(paths[0], "..", "secrets"))
-	parameters, err := p.readParameters(inv.Files.Named(config.TagSSM), dir, c.StringSlice("overwrite"))
+	parameters, err := p.readParameters(inv.Files.Named(yamlnode.TagSSM), dir, c.StringSlice("overwrite"))
 	if err != nil {
 		return err
 	}

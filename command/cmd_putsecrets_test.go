@@ -12,6 +12,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/aws/awstest"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/roles"
 )
@@ -124,7 +125,7 @@ func TestInventoryReadsWhatWasPut(t *testing.T) {
 	delete(store, "eu-west-1 /p/b")
 	inv := inventory.Load([]string{"inventory"}, nil, &config.Problems{})
 	section := inv.Host("db1").Section("patroni")
-	_, a := config.Get(section, "superuser_password")
+	_, a := yamlnode.Get(section, "superuser_password")
 	if got, err := inv.Files.Resolve(t.Context(), a, ""); err != nil || got.Value != "hush-of-a" {
 		t.Errorf("%v: %v", got, err)
 	}

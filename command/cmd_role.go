@@ -9,8 +9,8 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/command/internal/schema"
-	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/docs"
+	"github.com/pgrun/pgrun/internal/base/spelling"
 	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/control"
@@ -36,7 +36,7 @@ func (p *program) runRole(c *cli.Context) error {
 	name := c.Args().First()
 	entry, ok := p.registry.Find(name)
 	if !ok {
-		return usagef("there is no role %q%s", name, config.DidYouMean(name, p.registry.Names()))
+		return usagef("there is no role %q%s", name, spelling.DidYouMean(name, p.registry.Names()))
 	}
 	text, ok := docs.Role(name)
 	if !ok {

@@ -16,6 +16,9 @@ import (
 	"github.com/pgrun/pgrun/command/internal/archive"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/vault"
+	"github.com/pgrun/pgrun/internal/base/inputfile"
+	"github.com/pgrun/pgrun/internal/base/redact"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/roles/cluster"
 )
@@ -85,7 +88,7 @@ func refuseSecrets(inv *inventory.Inventory, problems *config.Problems) error {
 		if err != nil {
 			return err
 		}
-		if line := config.Revealing(text); line > 0 {
+		if line := redact.Revealing(text); line > 0 {
 			return usagef(refusal, fmt.Sprintf("%s:%d", path, line))
 		}
 	}
@@ -105,13 +108,13 @@ func (p *program) refuseVault(inv *inventory.Inventory) error {
 	const refusal = "%s is encrypted by ansible-vault, but an instance has no vault password: " +
 		"replace the secrets with !ssm NAME, !secretsmanager NAME or !command [...], so that instances fetch them"
 	for _, path := range inv.Files.Opened() {
-		if text, _ := config.ReadFile(path); vault.IsEncrypted(text) { // loading already reported any error
+		if text, _ := inputfile.ReadText(path); vault.IsEncrypted(text) { // loading already reported any error
 			return usagef(refusal, path)
 		}
 	}
 	for _, n := range allVars(inv) {
 		for _, role := range p.registry.Names() {
-			if _, section := config.Get(n, role); section != nil && firstVault(section) != nil {
+			if _, section := yamlnode.Get(n, role); section != nil && firstVault(section) != nil {
 				return usagef(refusal, "the value at "+inv.Files.Pos(firstVault(section)).String())
 			}
 		}
@@ -125,7 +128,7 @@ func (p *program) refuseVault(inv *inventory.Inventory) error {
 }
 
 func firstVault(n *yaml.Node) *yaml.Node {
-	if config.IsVault(n) {
+	if yamlnode.IsVault(n) {
 		return n
 	}
 	for _, child := range n.Content {
@@ -157,7 +160,7 @@ func refuseUnsafe(inv *inventory.Inventory) error {
 
 // isSetAnywhere reports whether any host or group sets a key.
 func isSetAnywhere(inv *inventory.Inventory, role, key string) bool {
-	return slices.ContainsFunc(allVars(inv), func(n *yaml.Node) bool { return config.Has(n, role+"."+key) })
+	return slices.ContainsFunc(allVars(inv), func(n *yaml.Node) bool { return yamlnode.Has(n, role+"."+key) })
 }
 
 // allVars returns the variables of all hosts, and of the groups that have no hosts.
@@ -197,8 +200,8 @@ func (s placeholderSource) Read(_ context.Context, _ inventory.Listing, f *confi
 func (p *program) warnInvalidValues(ctx context.Context, inv *inventory.Inventory) {
 	var section cluster.Role
 	for _, vars := range inv.Unused() {
-		if config.Has(vars, "cluster.expected") {
-			_, written := config.Get(vars, cluster.Name)
+		if yamlnode.Has(vars, "cluster.expected") {
+			_, written := yamlnode.Get(vars, cluster.Name)
 			config.Decode(inv.Files, written, &section, cluster.Name, &config.Problems{}) // already validated
 		}
 	}

@@ -14,9 +14,9 @@ import (
 
 	"github.com/pgrun/pgrun/command/internal/ansiblecfg"
 	"github.com/pgrun/pgrun/command/internal/shell"
-	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/vault"
 	"github.com/pgrun/pgrun/internal/base/atomicfile"
+	"github.com/pgrun/pgrun/internal/base/inputfile"
 	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
@@ -308,7 +308,7 @@ func (v vaultCall) readInput(path string) ([]byte, error) {
 	}
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, config.Reason(err))
+		return nil, fmt.Errorf("%s: %w", path, inputfile.Reason(err))
 	}
 	return text, nil
 }
@@ -319,7 +319,7 @@ func (v vaultCall) writeOutput(path string, content []byte) error {
 		return err
 	}
 	if err := replaceFile(path, content); err != nil {
-		return fmt.Errorf("%s was not written: %w", path, config.Reason(err))
+		return fmt.Errorf("%s was not written: %w", path, inputfile.Reason(err))
 	}
 	return nil
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/spelling"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner/control"
 )
@@ -286,7 +286,7 @@ func (a *argParser) unknownFlagError(shown, name string) error {
 			all = append(all, name)
 		}
 	}
-	if near := config.Nearest(name, all); near != "" && len(name) > 1 {
+	if near := spelling.Nearest(name, all); near != "" && len(name) > 1 {
 		return a.usageErrorf("unknown flag %s (did you mean --%s?)", shown, near)
 	}
 	return a.usageErrorf("unknown flag %s (pgrun --help lists them)", shown)

@@ -18,7 +18,9 @@ import (
 	"github.com/pgrun/pgrun/command/internal/consent"
 	"github.com/pgrun/pgrun/command/internal/playbookhelp"
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/spelling"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner/control"
@@ -68,7 +70,7 @@ func unlistedOptions(paths []string) inventory.Options {
 }
 
 func splitTags(c *cli.Context, flag string) []string {
-	return lists.FlatMap(c.StringSlice(flag), playbooks.SplitTags)
+	return lists.FlatMap(c.StringSlice(flag), tasks.SplitTags)
 }
 
 // playbookName returns the playbook argument, of which there must be exactly one.
@@ -104,7 +106,7 @@ func (p *program) refuseUnknownPlaybook(name string) error {
 	commands := lists.Map(p.newApp().VisibleCommands(), func(cmd *cli.Command) string { return cmd.Name })
 	stems := lists.Map(playbooks.BuiltIns(), func(builtIn string) string { return strings.TrimSuffix(builtIn, ".yml") })
 	stem := strings.TrimSuffix(name, ".yml")
-	near := config.Nearest(stem, slices.Concat(commands, stems))
+	near := spelling.Nearest(stem, slices.Concat(commands, stems))
 	if slices.Contains(commands, near) && (stem == name || stem == near) { // status.yml means the command too
 		return usagef("there is no command or playbook %q (did you mean `pgrun %s`?)", name, near)
 	}

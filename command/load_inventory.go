@@ -15,9 +15,10 @@ import (
 // loadInventory loads the inventory given on the command line. As with other files, it refuses an inventory script that
 // other users could change. If EC2 cannot list a region, a command that contacts hosts first asks them for that list.
 func (p *program) loadInventory(c *cli.Context, o inventory.Options) (*inventory.Inventory, *config.Problems) {
-	o.Resolver, o.Lookup = net.DefaultResolver, &roster.Lookup{}
-	o.Lookup.Outages.Note = func(text string) { p.printNotes([]string{text}) }
-	o.Lookup.Outages.Warn = func(text string) { warnf(c, "%s", text) }
+	lookup := &roster.Lookup{}
+	o.Resolver, o.Lookup = net.DefaultResolver, lookup
+	lookup.Outages.Note = func(text string) { p.printNotes([]string{text}) }
+	lookup.Outages.Warn = func(text string) { warnf(c, "%s", text) }
 	o.CheckScript = func(path string) error {
 		if trust, chosen := trustOf(c, ""); !chosen(path) {
 			return trust.CheckProgram(path)
@@ -26,7 +27,7 @@ func (p *program) loadInventory(c *cli.Context, o inventory.Options) (*inventory
 	}
 	problems := &config.Problems{}
 	inv := inventory.LoadWith(c.Context, o, problems)
-	gaps := o.Lookup.Gaps()
+	gaps := lookup.Gaps()
 	if len(gaps) == 0 || !hasFlag(c.Command, "private-key") || o.Local || isListOnly(c) {
 		return inv, problems
 	}

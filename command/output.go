@@ -12,8 +12,8 @@ import (
 	"golang.org/x/term"
 
 	"github.com/pgrun/pgrun/command/internal/advice"
-	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/taskload"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner/control"
 	"github.com/pgrun/pgrun/runner/report"
@@ -151,8 +151,9 @@ func (p *program) printListing(c *cli.Context, plan *control.Plan, book *playboo
 	}
 	if !c.Bool("list-hosts") && !c.Bool("list-tasks") {
 		verdict := "no problems"
-		if book.Library != nil && len(book.Library.Unsupported) > 0 {
-			verdict = report.Count(len(book.Library.Unsupported), "unsupported task") + " that no host is certain to reach,"
+		if book.Library != nil && len(taskload.LibraryOf(book.Library).Unsupported) > 0 {
+			verdict = report.Count(len(taskload.LibraryOf(book.Library).Unsupported), "unsupported task") +
+				" that no host is certain to reach,"
 		}
 		_, err := fmt.Fprintf(p.stdout, "%s: %s in %s on %s; secrets were not read\n",
 			playbookTitle(book), verdict, report.Count(len(plan.Plays), "play"), report.Count(len(plan.Hosts), "host"))
@@ -202,7 +203,7 @@ func tasksOf(c *cli.Context, play playbooks.Play) []taskload.Listed {
 	if play.Tasks == nil || !c.Bool("list-tasks") {
 		return nil
 	}
-	return play.Tasks.List(splitTags(c, "tags"), splitTags(c, "skip-tags"))
+	return taskload.PlayOf(play.Tasks).List(splitTags(c, "tags"), splitTags(c, "skip-tags"))
 }
 
 func listTasks(b *strings.Builder, tasks []taskload.Listed) {
@@ -213,7 +214,7 @@ func listTasks(b *strings.Builder, tasks []taskload.Listed) {
 		if task.Role != "" {
 			task.Name = task.Role + ": " + task.Name
 		}
-		fmt.Fprintf(b, "    %s%s\n", config.Printable(task.Name), tagList(task.Tags))
+		fmt.Fprintf(b, "    %s%s\n", quote.Printable(task.Name), tagList(task.Tags))
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/internal/host/dropin"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -35,7 +36,7 @@ func (t *Target) warnOfConflicts(ctx context.Context, m modules.Module) {
 
 // warnOfUnitDropIn names somebody else's drop-in for a unit, and the settings in which it competes with pgrun's.
 func (t *Target) warnOfUnitDropIn(ctx context.Context, m modules.Service, foreign string) {
-	unit := modules.UnitName(m.Name)
+	unit := linux.UnitName(m.Name)
 	var effects []string
 	for _, conflict := range t.findConflicts(ctx, path.Join("/etc/systemd/system", unit+".d", "pgrun.conf"), "") {
 		if conflict.Winner == foreign || conflict.Loser == foreign {

@@ -34,17 +34,18 @@ func TestSQLIsQualifiedWithPgCatalog(t *testing.T) {
 // Running psql without Script bypasses the pinned session settings. The exceptions are: `pgrun connect`, where a person
 // logs in as an application role and needs none; PgBouncer's console, which has no search path and rejects the
 // settings; replication connections, which have no search path either; and helper commands, which have no Host and use
-// SuperuserSessionOptions directly.
+// pgoptions.ForSuperuser directly.
 func TestPsqlIsRunByScriptOnly(t *testing.T) {
 	for _, s := range collectLiterals(t) {
 		if file, _, _ := strings.Cut(s.place, ":"); s.text == "psql" && strings.HasPrefix(file, "internal/hostcmd/") {
 			source, _ := os.ReadFile(file)
-			if !regexp.MustCompile(`modules\.SuperuserSessionOptions\(|replication=yes`).Match(source) {
-				t.Errorf("%s: set PGOPTIONS to modules.SuperuserSessionOptions", s.place)
+			if !regexp.MustCompile(`pgoptions\.ForSuperuser\(|replication=yes`).Match(source) {
+				t.Errorf("%s: set PGOPTIONS to pgoptions.ForSuperuser", s.place)
 			}
 			continue
 		}
-		if s.text == "psql" && !strings.HasPrefix(s.place, "modules/script.go:") && !strings.HasPrefix(s.place, "modules/readonly.go:") &&
+		if s.text == "psql" && !strings.HasPrefix(s.place, "modules/script.go:") &&
+			!strings.HasPrefix(s.place, "internal/host/readonly/commands.go:") &&
 			!strings.HasPrefix(s.place, "command/") && !strings.HasPrefix(s.place, "roles/pgbouncer/hold.go:") {
 			t.Errorf("%s: write a modules.Script", s.place)
 		}

@@ -18,6 +18,7 @@ func TestEveryUnitHasItsLimits(t *testing.T) {
 		"roles/internal/resize/resize.go":      "drop-ins for other units",
 		"roles/internal/patroni/conf/unit.go":  "the parent package claims the unit",
 		"modules/fake/commands.go":             "starts nothing",
+		"roles/service/guest.go":               "the role of the service claims the unit",
 	}
 	definition := regexp.MustCompile(`\[Service\]|"systemd-run"`)
 	coverage := regexp.MustCompile(`"pgrun-[a-z]|\bUnits: +(\[\]string|unitNames)|claims\.Units`)

@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/host/checkmode"
+	"github.com/pgrun/pgrun/internal/service/drillkit"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/naming"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/internal/status/audit"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/expiredca"
 	"github.com/pgrun/pgrun/roles/internal/state/regionstate"
 	"github.com/pgrun/pgrun/roles/internal/status/observe"
@@ -57,7 +59,7 @@ func (r *Role) rereadAction() runner.Action {
 	due := action.Due
 	action.Due = func(ctx context.Context, o *runner.Observer) (string, error) {
 		// In check mode, restart-expired has not made the members accept connections again.
-		if _, isCheck := modules.Now(o.Reader); isCheck && expiredca.IsIn(ctx, o.Reader, pki.AuthorityPath) {
+		if _, isCheck := checkmode.Now(o.Reader); isCheck && expiredca.IsIn(ctx, o.Reader, pki.AuthorityPath) {
 			return "", nil
 		}
 		return due(ctx, o)
@@ -135,9 +137,9 @@ func (m *member) statusFacts(ctx context.Context, o *runner.Observer) ([]runner.
 // strikeAction kills the etcd leader for `pgrun drill --kill etcd`.
 func (r *Role) strikeAction() runner.Action {
 	return runner.Action{
-		Name: runner.ActionStrike, Takes: service.DrillVariables(),
+		Name: runner.ActionStrike, Takes: drillkit.DrillVariables(),
 		Due: func(ctx context.Context, o *runner.Observer) (string, error) {
-			if service.Killed(o) != service.Etcd {
+			if drillkit.Killed(o) != drillkit.Etcd {
 				return "", nil
 			}
 			s, err := newMember(r, o.View).localClient(o.Get).Status(ctx)
@@ -149,9 +151,9 @@ func (r *Role) strikeAction() runner.Action {
 		Do: func(ctx context.Context, t *runner.Target) error {
 			away := time.Duration(0)
 			if len(t.Group(Name)) > 2 { // otherwise the others have no quorum
-				away = service.Absence
+				away = drillkit.Absence
 			}
-			return t.Ensure(ctx, service.Crash("etcd", unit, away))
+			return t.Ensure(ctx, drillkit.Crash("etcd", unit, away))
 		},
 	}
 }

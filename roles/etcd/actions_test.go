@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
@@ -152,7 +152,8 @@ func TestDownloadFetchesWhatTheUpgradeInstalls(t *testing.T) {
 		t.Fatalf("%v\n%s", err, steps)
 	}
 	for _, name := range []string{"etcd-server", "etcd-client"} {
-		if _, err := h.Lstat(t.Context(), "/var/cache/apt/archives/"+apt.ArchiveName(name, "3.5.33-1", "amd64")); err != nil {
+		if _, err := h.Lstat(t.Context(), "/var/cache/apt/archives/"+
+			versions.ArchiveName(name, "3.5.33-1", "amd64")); err != nil {
 			t.Errorf("%v\n%s", err, steps)
 		}
 	}

@@ -10,9 +10,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/host/datadir"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/modules"
 	section "github.com/pgrun/pgrun/roles/cluster"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/etcd/founding"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/pki"
@@ -81,7 +82,7 @@ func (m *member) checkHost(ctx context.Context, o *runner.Observer) error {
 
 // checkDataDir fails if the data directory's disk is not mounted, or if another user owns the directory.
 func (m *member) checkDataDir(ctx context.Context, r modules.Reader) error {
-	switch why, err := modules.Unmounted(ctx, r, m.data); {
+	switch why, err := datadir.Unmounted(ctx, r, m.data); {
 	case err != nil:
 		return err
 	case why != "":
@@ -124,7 +125,7 @@ func (m *member) refuseForeignDir(ctx context.Context, r modules.Reader) error {
 	if err != nil || data {
 		return err
 	}
-	owner, err := modules.SomebodyElses(ctx, r, m.data, "etcd", "member")
+	owner, err := datadir.SomebodyElses(ctx, r, m.data, "etcd", "member")
 	if err != nil || owner == "" {
 		return err
 	}

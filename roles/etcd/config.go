@@ -11,9 +11,9 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/pgrun/pgrun/internal/guard/groups"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/modules"
-	clusterrole "github.com/pgrun/pgrun/roles/cluster"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/etcd/founding"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
@@ -145,7 +145,7 @@ const (
 	farHeartbeat, farElection   = 200, 2000
 )
 
-func spansSites(v *runner.View) bool { return len(clusterrole.Sites(v, Name)) > 1 }
+func spansSites(v *runner.View) bool { return len(groups.Sites(v, Name)) > 1 }
 
 // raftTiming returns the heartbeat interval and the election timeout. They are derived from the inventory rather than
 // measured, so that all members get the same values.

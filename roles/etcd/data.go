@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/etcd/founding"
 	"github.com/pgrun/pgrun/roles/internal/removevars"
 	"github.com/pgrun/pgrun/runner"

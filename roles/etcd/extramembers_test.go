@@ -7,10 +7,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/neterr"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/naming"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
@@ -122,7 +123,7 @@ func TestMembersOfASlowEtcdAreKnownInCheckMode(t *testing.T) {
 		s.Members[1] = oldMember()
 		h.SetUnit(modules.Unit{Name: unit, ActiveState: "active"})
 		h.Handle("*", "http://*", func(modules.Request) (*modules.Response, error) {
-			return nil, &modules.NoAnswerError{Within: 4 * time.Second}
+			return nil, &neterr.NoAnswerError{Within: 4 * time.Second}
 		})
 		time.AfterFunc(api.AnswerWithin/2, func() { s.serveOn(h) })
 		in := newInventory("")

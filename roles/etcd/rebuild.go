@@ -7,9 +7,10 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/host/checkmode"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/etcd/founding"
 	"github.com/pgrun/pgrun/roles/internal/etcd/lostquorum"
 	"github.com/pgrun/pgrun/roles/internal/state/rebuildstate"
@@ -59,7 +60,7 @@ func (r *Role) checkRebuild(ctx context.Context, t *runner.Target) error {
 				Next("then run %s", rebuildstate.Command(without...))
 		}
 	}
-	now, _ := modules.Now(t.Reader) // check mode's reader does not retry a slow service
+	now, _ := checkmode.Now(t.Reader) // check mode's reader does not retry a slow service
 	r.rebuild = &rebuild{without: without, hasQuorum: m.hasQuorum(ctx, now, 0)}
 	return rebuildstate.RefuseUnreached(t.Observer, without)
 }

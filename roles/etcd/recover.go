@@ -6,8 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/host/checkmode"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/etcd/founding"
 	"github.com/pgrun/pgrun/roles/internal/etcd/lostquorum"
 	"github.com/pgrun/pgrun/roles/internal/state/rebuildstate"
@@ -65,7 +66,7 @@ func (r *Role) checkRecovery(ctx context.Context, t *runner.Target) error {
 	if !hasData { // site.yml adds an empty host
 		return lostquorum.RefuseVisible(ctx, t.Observer)
 	}
-	now, _ := modules.Now(t.Reader) // check mode's reader does not retry a slow service
+	now, _ := checkmode.Now(t.Reader) // check mode's reader does not retry a slow service
 	if m.hasQuorum(ctx, now, 0) {
 		r.recovery = &recovery{}
 		return lostquorum.RefuseVisible(ctx, t.Observer)

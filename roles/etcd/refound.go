@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/etcd/founding"
 	"github.com/pgrun/pgrun/roles/internal/state/regionstate"
 	"github.com/pgrun/pgrun/runner"

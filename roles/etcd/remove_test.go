@@ -6,11 +6,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
+	"github.com/pgrun/pgrun/internal/service/etcd/etcdtest"
 	"github.com/pgrun/pgrun/internal/service/naming"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/roles/etcd/api"
-	"github.com/pgrun/pgrun/roles/etcd/api/etcdtest"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/poll"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/etcd/founding"
 	"github.com/pgrun/pgrun/runner"
 )

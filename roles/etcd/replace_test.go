@@ -8,10 +8,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
+	"github.com/pgrun/pgrun/internal/service/etcd/etcdtest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/roles/etcd/api"
-	"github.com/pgrun/pgrun/roles/etcd/api/etcdtest"
 )
 
 func TestReplace(t *testing.T) {

@@ -14,9 +14,11 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/host/checkmode"
+	"github.com/pgrun/pgrun/internal/host/datadir"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
+	"github.com/pgrun/pgrun/internal/service/etcd/journalkey"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
-	"github.com/pgrun/pgrun/roles/etcd/journal"
 	"github.com/pgrun/pgrun/roles/internal/etcd/founding"
 	"github.com/pgrun/pgrun/roles/internal/etcd/turn"
 	"github.com/pgrun/pgrun/roles/pki"
@@ -164,13 +166,13 @@ const stateReadTimeout = api.ShortDeadline + time.Second
 func (r *Role) Journal(ctx context.Context, o *runner.Observer, quorum bool) (*runner.Journal, error) {
 	ctx, cancel := context.WithTimeout(ctx, stateReadTimeout)
 	defer cancel()
-	now, _ := modules.Now(o.Reader) // check mode's reader would treat a member as unreachable after one slow response
+	now, _ := checkmode.Now(o.Reader) // check mode's reader would treat a member as unreachable after one slow response
 	etcd := clientOf(now.Get, nearestFirst(o.View))
 	if quorum {
 		etcd.Deadline = api.ShortDeadline
-		return journal.Read(ctx, etcd, o.View)
+		return journalkey.Read(ctx, etcd, o.View)
 	}
-	return journal.Glance(ctx, etcd, o.View)
+	return journalkey.Glance(ctx, etcd, o.View)
 }
 
 // nearestFirst returns the members, starting with the member on this host.
@@ -213,7 +215,7 @@ func (r *Role) validateDataDir(v *runner.View) {
 	}
 	if !path.IsAbs(r.DataDir) || path.Clean(r.DataDir) != r.DataDir {
 		v.Problem("data_dir", "%q is not a clean absolute path", r.DataDir)
-	} else if why := modules.SystemFolder(r.DataDir); why != "" {
+	} else if why := datadir.SystemFolder(r.DataDir); why != "" {
 		v.Problem("data_dir", "%s", why)
 	}
 	if strings.ContainsAny(r.DataDir, " \t\n%\"'\\") {

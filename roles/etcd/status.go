@@ -8,11 +8,12 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/neterr"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/status/observed"
 	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/etcd/founding"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/status/observe"
@@ -90,7 +91,7 @@ func (m *member) findCauses(ctx context.Context, o *runner.Observer, unhealthy e
 
 // isSlow reports whether a request has timed out at a member that has joined its cluster since its start.
 func isSlow(ctx context.Context, o *runner.Observer, failure error) bool {
-	_, timedOut := errors.AsType[*modules.NoAnswerError](failure)
+	_, timedOut := errors.AsType[*neterr.NoAnswerError](failure)
 	u, _ := o.Unit(ctx, unit)
 	return timedOut && u != nil && u.ActiveState == "active"
 }
@@ -103,7 +104,7 @@ func (m *member) hangs(ctx context.Context, o *runner.Observer) bool {
 	_, err := o.Get(ctx, modules.Request{
 		URL: m.me.Client.URL("/version"), Deadline: api.ShortDeadline, TLS: pki.TLS(m.me.Client),
 	})
-	_, timedOut := errors.AsType[*modules.NoAnswerError](err)
+	_, timedOut := errors.AsType[*neterr.NoAnswerError](err)
 	return timedOut
 }
 

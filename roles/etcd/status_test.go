@@ -5,6 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/pgrun/pgrun/internal/base/neterr"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -17,7 +18,7 @@ func TestASlowMemberIsNotAdvisedToDropItsData(t *testing.T) {
 			h := asMember(t, s, "")
 			h.Handle("POST", "http://10.0.0.3:2379/v3/maintenance/status", func(modules.Request) (*modules.Response, error) {
 				if timesOut {
-					return nil, &modules.NoAnswerError{}
+					return nil, &neterr.NoAnswerError{}
 				}
 				return &modules.Response{Status: 200, Body: []byte("{}")}, nil // without a leader
 			})

@@ -9,10 +9,11 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/guard/plaintext"
 	"github.com/pgrun/pgrun/internal/hostcmd/etcdstop"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/naming"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/resize"
 	"github.com/pgrun/pgrun/roles/pki"
@@ -23,7 +24,7 @@ import (
 // transports. The peer port cannot, but the member already uses TLS with those peers that ask for it.
 type plainPorts struct{ forClients, forPeers bool }
 
-// readPlainPorts returns the ports that stay as they are until the action pki.RequireAction.
+// readPlainPorts returns the ports that stay as they are until the action plaintext.RequireAction.
 func (m *member) readPlainPorts(ctx context.Context, r modules.Reader) (plainPorts, error) {
 	c, err := readHostConfig(ctx, r)
 	return plainPorts{
@@ -90,7 +91,7 @@ func (m *member) refuseJoiningPlain(ctx context.Context, r modules.Reader, liste
 func (r *Role) requireTLSAction() runner.Action {
 	of := func(o *runner.Observer) *member { return newMember(r, o.View) }
 	return runner.Action{
-		Name: pki.RequireAction, Wanted: pki.WantsMove, OneByOne: true, Settle: settleTimeout,
+		Name: plaintext.RequireAction, Wanted: pki.WantsMove, OneByOne: true, Settle: settleTimeout,
 		Due:  func(ctx context.Context, o *runner.Observer) (string, error) { return of(o).requireTLSDue(ctx, o) },
 		Rank: func(ctx context.Context, o *runner.Observer) (int, error) { return of(o).restartRank(ctx, o) },
 		Gate: func(ctx context.Context, o *runner.Observer) error { return of(o).gateAllHealthy(ctx, o) },

@@ -10,11 +10,12 @@ import (
 	"sync"
 	"testing"
 
+	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
+	"github.com/pgrun/pgrun/internal/service/etcd/etcdtest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/roles/etcd/api"
-	"github.com/pgrun/pgrun/roles/etcd/api/etcdtest"
-	"gopkg.in/yaml.v3"
 )
 
 // world simulates hosts whose etcds start, bootstrap a cluster, join one and exit like real ones. The test fails if a

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/neterr"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 )
@@ -68,7 +69,7 @@ func simulateNeighbours(h *fake.Host, unreachable func(who string) bool) {
 	h.Handle("GET", "tcp://*", func(r modules.Request) (*modules.Response, error) {
 		address := strings.TrimPrefix(r.URL, "tcp://")
 		if unreachable(address[:strings.LastIndex(address, ":")]) {
-			return nil, &modules.NoAnswerError{Within: r.Deadline}
+			return nil, &neterr.NoAnswerError{Within: r.Deadline}
 		}
 		return nil, syscall.ECONNREFUSED
 	})

@@ -14,7 +14,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
-	"github.com/pgrun/pgrun/roles/service"
+	"github.com/pgrun/pgrun/internal/host/procfs"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -236,9 +236,9 @@ func ruleTarget(rule string) string {
 // stillNeeded returns a filter for the previous firewall rules. The filter returns the part of a rule that is still
 // needed after this run, or "" to drop the rule.
 func (l rules) stillNeeded(ctx context.Context, o *runner.Observer) (func(rule string) string, error) {
-	listening := map[string]map[int]service.Socket{}
+	listening := map[string]map[int]procfs.Socket{}
 	for what, protocol := range map[string]string{"tcp dport": "tcp", "udp dport": "udp", "meta l4proto": "raw"} {
-		sockets, err := service.Listening(ctx, o, protocol)
+		sockets, err := procfs.Listening(ctx, o, protocol)
 		if err != nil {
 			return nil, err
 		}
@@ -273,7 +273,7 @@ func (l rules) stillNeeded(ctx context.Context, o *runner.Observer) (func(rule s
 
 // closedPorts returns the listening TCP ports of other services that these rules would make unreachable.
 func (l rules) closedPorts(ctx context.Context, o *runner.Observer) ([]string, error) {
-	listening, err := service.Listening(ctx, o, "tcp")
+	listening, err := procfs.Listening(ctx, o, "tcp")
 	var closed []string
 	for _, port := range slices.Sorted(maps.Keys(listening)) {
 		opens := fmt.Sprintf("tcp dport %d", port)

@@ -22,6 +22,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/endpoints"
 	"github.com/pgrun/pgrun/roles/internal/etcd/lostquorum"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
+	"github.com/pgrun/pgrun/roles/internal/packaged"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/reload"
 	"github.com/pgrun/pgrun/roles/internal/status/observe"
@@ -220,7 +221,7 @@ func (r *Role) gateOneWriter(ctx context.Context, o *runner.Observer) error {
 
 // refuseForeign refuses to overwrite an HAProxy configuration that pgrun did not write.
 func refuseForeign(ctx context.Context, o *runner.Observer) error {
-	return service.RefuseForeign(ctx, o, "haproxy", configPath, configText)
+	return packaged.RefuseForeign(ctx, o, "haproxy", configPath, configText)
 }
 
 func (r *Role) readVersions(ctx context.Context, o modules.Reader) (running, installed string, err error) {

@@ -16,7 +16,6 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/roles/cluster"
-	"github.com/pgrun/pgrun/roles/internal/virtual"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -224,9 +223,4 @@ func (r *Role) validateServers(v *runner.View) {
 	if v.Size("postgres") == 0 {
 		v.Warning("", "the cluster %s has no host in the group postgres: there is nothing to route clients to", v.Cluster)
 	}
-}
-
-// Shares returns the settings that the keepalived or pacemaker role needs to assign virtual IPs to this balancer.
-func (r *Role) Shares(by virtual.Mover, addresses []virtual.Address, on string) virtual.Wanted {
-	return virtual.Wanted{By: by, Addresses: addresses, Interface: on, Bind: r.Bind, Page: r.StatisticsPort}
 }

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/neterr"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -36,7 +37,7 @@ func TestRoutes(t *testing.T) {
 			applyRole(t, in, b, false)
 			b.Serve("GET", "tcp://*", 0, "")
 			b.Handle("GET", "tcp://10.0.0.2:"+c.closed, func(modules.Request) (*modules.Response, error) {
-				return nil, &modules.NoAnswerError{}
+				return nil, &neterr.NoAnswerError{}
 			})
 			began := time.Now()
 			b.Handle("GET", "http"+statisticsPage, func(r modules.Request) (*modules.Response, error) {

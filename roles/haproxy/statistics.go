@@ -15,6 +15,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/host/checkmode"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/pki"
@@ -161,7 +162,7 @@ func (r *Role) fetchStats(ctx context.Context, o modules.Reader, path string) ([
 
 // fetchStatsAs is like fetchStats. Without a password, as in a read-only run, it takes that of HAProxy's configuration.
 func (r *Role) fetchStatsAs(ctx context.Context, o modules.Reader, path, password string) ([]byte, error) {
-	present, _ := modules.Now(o) // in check mode, HAProxy keeps its current configuration
+	present, _ := checkmode.Now(o) // in check mode, HAProxy keeps its current configuration
 	text, err := present.ReadFile(ctx, configPath, 0)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -240,7 +241,7 @@ func (r *Role) reopenStep(t *runner.Target, s service.Service, content templateD
 			Label:   modules.VerbReload.Of(unit).Because(wrong),
 			Summary: wrong,
 			Apply: func(ctx context.Context, h modules.Host) error {
-				return s.Proof.Guard(s.Title, s.Running()).Reload(ctx, t, h)
+				return s.Proof.ReloadVerified(ctx, t, h, s.Title, s.Running())
 			},
 		}, nil
 	}}

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/service/drillkit"
 	"github.com/pgrun/pgrun/roles/internal/virtual"
-	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -62,9 +62,9 @@ func listRouted(lines []statsRow, proxy string) (servers []string, isFallback bo
 // strikeAction kills a balancer for `pgrun drill --kill balancer`: the one with the virtual IP, or else the first.
 func (r *Role) strikeAction() runner.Action {
 	return runner.Action{
-		Name: runner.ActionStrike, Takes: service.DrillVariables(),
+		Name: runner.ActionStrike, Takes: drillkit.DrillVariables(),
 		Due: func(_ context.Context, o *runner.Observer) (string, error) {
-			if service.Killed(o) != service.Balancer {
+			if drillkit.Killed(o) != drillkit.Balancer {
 				return "", nil
 			}
 			return "it is a balancer", nil
@@ -76,9 +76,9 @@ func (r *Role) strikeAction() runner.Action {
 		Do: func(ctx context.Context, t *runner.Target) error {
 			away := time.Duration(0)
 			if len(t.Group("balancers")) > 1 { // otherwise clients could only wait
-				away = service.Absence
+				away = drillkit.Absence
 			}
-			return t.Ensure(ctx, service.Crash("HAProxy", unit, away))
+			return t.Ensure(ctx, drillkit.Crash("HAProxy", unit, away))
 		},
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/guard/plaintext"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
@@ -44,5 +45,5 @@ func (r *Role) finishTLSAction() runner.Action {
 		t.Plan(0, "HAProxy is reloaded for the move to TLS, and closes the older sessions after %s", r.HardStopAfter)
 		return r.Apply(ctx, t)
 	}
-	return runner.Action{Name: pki.FinishAction, Wanted: pki.WantsMove, OneByOne: true, Due: due, Do: finish}
+	return runner.Action{Name: plaintext.FinishAction, Wanted: pki.WantsMove, OneByOne: true, Due: due, Do: finish}
 }

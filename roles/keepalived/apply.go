@@ -16,6 +16,7 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/balancer"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/internal/packaged"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/reload"
 	"github.com/pgrun/pgrun/roles/internal/status/observe"
@@ -131,7 +132,7 @@ func aptPackages() apt.Packages {
 }
 
 func refuseForeign(ctx context.Context, o *runner.Observer) error {
-	return service.RefuseForeign(ctx, o, "keepalived", virtual.Keepalived().Config, configText)
+	return packaged.RefuseForeign(ctx, o, "keepalived", virtual.Keepalived().Config, configText)
 }
 
 // readConfig returns the configuration on the host, or "" if there is none.

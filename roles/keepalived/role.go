@@ -12,6 +12,7 @@ package keepalived
 import (
 	"slices"
 
+	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/roles/haproxy"
 	"github.com/pgrun/pgrun/roles/internal/virtual"
 	"github.com/pgrun/pgrun/runner"
@@ -24,7 +25,7 @@ const Name = "keepalived"
 type Role struct {
 	// The addresses that clients connect to: unused ones in a network of the balancers. One balancer holds all of them at
 	// a time. If the list is empty, pgrun installs nothing and does not stop a running keepalived.
-	VirtualIPs []virtual.Address `yaml:"virtual_ips"`
+	VirtualIPs []config.VirtualIP `yaml:"virtual_ips"`
 	// The network interface that gets the addresses. By default each address is assigned to the interface whose network
 	// contains it.
 	Interface string `yaml:"interface"`
@@ -88,7 +89,11 @@ func (r *Role) publishedData(v *runner.View) virtual.Told {
 }
 
 func (r *Role) addressSpec(v *runner.View) virtual.Wanted {
-	return runner.Section[*haproxy.Role](v).Shares(virtual.Keepalived(), r.VirtualIPs, r.Interface)
+	balancer := runner.Section[*haproxy.Role](v)
+	return virtual.Wanted{
+		By: virtual.Keepalived(), Addresses: r.VirtualIPs, Interface: r.Interface,
+		Bind: balancer.Bind, Page: balancer.StatisticsPort,
+	}
 }
 
 // Claims returns the resources that keepalived uses on its host, and the virtual IPs.
@@ -123,7 +128,7 @@ func (r *Role) Validate(v *runner.View) {
 	}
 	r.addressSpec(v).Validate(v)
 	virtual.WarnOnEC2(v)
-	if !slices.ContainsFunc(r.VirtualIPs, func(a virtual.Address) bool { return a.Is4() == v.Host.Address.Is4() }) {
+	if !slices.ContainsFunc(r.VirtualIPs, func(a config.VirtualIP) bool { return a.Is4() == v.Host.Address.Is4() }) {
 		v.Problem("virtual_ips",
 			"no virtual IP is in the same address family (IPv4 or IPv6) as %s, the address that this balancer uses for VRRP: "+
 				"add a virtual IP of that family",

@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/haproxy"
-	"github.com/pgrun/pgrun/roles/internal/virtual"
 	"github.com/pgrun/pgrun/roles/keepalived"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
@@ -126,7 +126,7 @@ func TestAddressesMayHaveTheLengthOfTheirNetwork(t *testing.T) {
 		"10.0.0.20": "10.0.0.20", "10.0.0.20/24": "10.0.0.20", "fd00::20/64": "fd00::20", "10.0.0.20/32": "10.0.0.20",
 		"10.0.0.0/24": "10.0.0.0/24 is a network", "fe80::1%eth0": `"fe80::1%eth0" is not an IP address`, "lb": `"lb" is not an IP address`,
 	} {
-		var a virtual.Address
+		var a config.VirtualIP
 		got := a.UnmarshalText([]byte(text))
 		if got == nil && a.String() != want || got != nil && !strings.HasPrefix(got.Error(), want) {
 			t.Errorf("%s: %v, %v", text, a, got)

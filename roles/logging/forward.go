@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
@@ -88,7 +89,7 @@ func forwardedUnits(host runner.Peer) []string {
 	all := []string{unit}
 	for _, c := range host.Claims {
 		for _, name := range c.Units {
-			all = append(all, modules.UnitName(name))
+			all = append(all, linux.UnitName(name))
 		}
 	}
 	slices.Sort(all)

@@ -15,7 +15,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/logs/history"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/service"
+	"github.com/pgrun/pgrun/roles/internal/status/unitstatus"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -73,7 +73,7 @@ func (r *Role) Actions() []runner.Action {
 	forwards := func(*runner.View) bool { return r.Forward != "" }
 	return []runner.Action{
 		{Name: "status", Wanted: forwards, Show: func(ctx context.Context, o *runner.Observer) (runner.Status, error) {
-			status, err := service.Down(ctx, o, "the forwarding of logs", unit)
+			status, err := unitstatus.Down(ctx, o, "the forwarding of logs", unit)
 			status.Add("to", r.Forward)
 			return status, err
 		}},

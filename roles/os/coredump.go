@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -29,7 +30,7 @@ func (*Role) applyCoreLimit(ctx context.Context, t *runner.Target) error {
 	_, units := guardedServices(t.Host)
 	var steps []modules.Module
 	for _, unit := range append(units, ownUnits) {
-		dir := "/etc/systemd/system/" + modules.UnitName(unit) + ".d"
+		dir := "/etc/systemd/system/" + linux.UnitName(unit) + ".d"
 		steps = append(steps, modules.Directory{Path: dir, Attributes: modules.Root(0o755)},
 			modules.File{Path: dir + "/pgrun_core.conf", Content: coreLimit, Attributes: modules.Root(0o644)})
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/host/procfs"
+	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/aptrepo"
@@ -237,7 +238,7 @@ func patroniMayHang(ctx context.Context, o *runner.Observer) (bool, error) {
 	}
 	// Without package lists the version is unknown. Assume the worst, since every supported distribution ships an old
 	// Patroni.
-	return version == "" || apt.Older(version, "4.0.8") || apt.Upstream(version) == "4.1.0", nil
+	return version == "" || versions.Older(version, "4.0.8") || versions.Upstream(version) == "4.1.0", nil
 }
 
 // commitmentFits reports whether the memory committed now would leave at least a tenth of the commit limit free under

@@ -5,6 +5,7 @@ import (
 	"path"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -47,7 +48,7 @@ func findUnitLimitsChange(ctx context.Context, r modules.Reader, units []string)
 	var names []string
 	for _, unit := range units {
 		file := modules.File{
-			Path:    "/etc/systemd/system/" + modules.UnitName(unit) + ".d/pgrun_limits.conf",
+			Path:    "/etc/systemd/system/" + linux.UnitName(unit) + ".d/pgrun_limits.conf",
 			Content: renderUnitLimits(unit), Attributes: modules.Root(0o644),
 		}
 		change, err := file.Check(ctx, r)

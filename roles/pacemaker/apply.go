@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/internal/packaged"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/status/observe"
 	"github.com/pgrun/pgrun/roles/internal/tools"
@@ -130,7 +131,7 @@ func (r *Role) claimedPackages() []string {
 func unneededServices() []string { return []string{"pcsd", "pcsd-ruby", "logd"} }
 
 func refuseForeign(ctx context.Context, o *runner.Observer) error {
-	return service.RefuseForeign(ctx, o, "corosync", configPath, configText)
+	return packaged.RefuseForeign(ctx, o, "corosync", configPath, configText)
 }
 
 // formerNode matches a node in the configuration on the host.

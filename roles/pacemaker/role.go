@@ -31,7 +31,7 @@ const Name = "pacemaker"
 type Role struct {
 	// The addresses that clients connect to: unused ones in a network of the balancers. One balancer holds all of them at
 	// a time. If the list is empty, pgrun installs nothing and does not stop a running Pacemaker.
-	VirtualIPs []virtual.Address `yaml:"virtual_ips"`
+	VirtualIPs []config.VirtualIP `yaml:"virtual_ips"`
 	// The network interface that gets the addresses, the same on all balancers. By default each address is assigned to the
 	// interface whose network contains it.
 	Interface string `yaml:"interface"`
@@ -69,7 +69,11 @@ func New() runner.Role { return &Role{} }
 func (r *Role) Wanted(*runner.View) bool { return len(r.VirtualIPs) > 0 }
 
 func (r *Role) addressSpec(v *runner.View) virtual.Wanted {
-	return runner.Section[*haproxy.Role](v).Shares(virtual.Pacemaker(), r.VirtualIPs, r.Interface)
+	balancer := runner.Section[*haproxy.Role](v)
+	return virtual.Wanted{
+		By: virtual.Pacemaker(), Addresses: r.VirtualIPs, Interface: r.Interface,
+		Bind: balancer.Bind, Page: balancer.StatisticsPort,
+	}
 }
 
 // Publish shares the virtual IPs with the other balancers and with HAProxy on this host.

@@ -7,6 +7,9 @@ import (
 	"path"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/packages/versions"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -20,6 +23,8 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/patroni/drift"
 	"github.com/pgrun/pgrun/roles/internal/patroni/health"
 	"github.com/pgrun/pgrun/roles/internal/patroni/probe"
+	"github.com/pgrun/pgrun/roles/internal/pooling"
+	"github.com/pgrun/pgrun/roles/internal/postgres/objects"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/seam"
 	"github.com/pgrun/pgrun/roles/internal/status/memberlogin"
@@ -250,20 +255,21 @@ func (r *run) applyClusterWide(ctx context.Context, t *runner.Target, c rest.Clu
 }
 
 // ownRoles returns the database roles of Patroni, pgrun and the poolers.
-func (r *Role) ownRoles(t *runner.Target) []postgres.DatabaseRole {
+func (r *Role) ownRoles(t *runner.Target) []objects.Role {
 	password := member.ProbePassword(r.SuperuserPassword, t.View)
 	t.Hide(password.Reveal())
-	own := append(postgres.Own(r.SuperuserPassword, r.ReplicationPassword, r.RewindPassword),
-		postgres.DatabaseRole{Name: postgres.Probe, Password: password, ConnectionLimit: probe.Connections})
-	if pgbouncer.LogsIn(t.View) {
-		own = append(own, postgres.DatabaseRole{Name: pgbouncer.Name, Password: runner.Section[*pgbouncer.Role](t.View).Password})
+	own := append(objects.Own(r.SuperuserPassword, r.ReplicationPassword, r.RewindPassword),
+		objects.Role{Name: pgusers.Probe, Password: password, ConnectionLimit: probe.Connections})
+	if pooling.LogsIn(t.View) {
+		own = append(own, objects.Role{Name: pgbouncer.Name, Password: runner.Section[*pgbouncer.Role](t.View).Password})
 	}
 	return own
 }
 
 // createObjects creates roles, databases, extensions and slots, on the leader.
 func (r *run) createObjects(ctx context.Context, t *runner.Target) error {
-	pg, own := postgresSection(t.View), r.ownRoles(t)
+	pg := postgresSection(t.View)
+	own := lists.Map(r.ownRoles(t), func(role objects.Role) postgres.DatabaseRole { return postgres.DatabaseRole(role) })
 	if err := pg.Objects(ctx, t, member.Server(t.View), own, r.Unmanaged != "ignore", r.admission.isAdmitted); err != nil {
 		return err
 	}
@@ -283,7 +289,7 @@ func (r *Role) warnOfIgnoredPriority(ctx context.Context, t *runner.Target) erro
 	if err != nil {
 		return err
 	}
-	if why := priorityIgnored(apt.Upstream(packages["patroni"].Version), decided.SynchronousMode); why != "" {
+	if why := priorityIgnored(versions.Upstream(packages["patroni"].Version), decided.SynchronousMode); why != "" {
 		t.Warn("patroni.tags.failover_priority has no effect on a failover: %s", why)
 	}
 	return nil
@@ -292,7 +298,7 @@ func (r *Role) warnOfIgnoredPriority(ctx context.Context, t *runner.Target) erro
 // priorityIgnored returns why this Patroni version ignores failover_priority in this mode, or "" if it does not.
 func priorityIgnored(version, mode string) string {
 	switch {
-	case apt.Older(version, "3.2"):
+	case versions.Older(version, "3.2"):
 		return "Patroni " + version + " does not support it. Install 3.2 or later (see the apt_repo section)"
 	case mode == synchronousQuorum:
 		return "Patroni ignores it with synchronous_mode quorum (which is what \"auto\" means here). Set " +

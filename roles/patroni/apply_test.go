@@ -11,6 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/base/neterr"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/census"
@@ -18,7 +21,6 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/patroni/probe"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
-	"gopkg.in/yaml.v3"
 )
 
 // machine is a fake host on which Patroni responds once it is started.
@@ -363,7 +365,7 @@ func TestABusyPatroniIsRetried(t *testing.T) {
 		asked := 0
 		m.Handle("GET", url, func(modules.Request) (*modules.Response, error) {
 			if asked++; asked == 1 {
-				return nil, &modules.NoAnswerError{Within: 4 * time.Second}
+				return nil, &neterr.NoAnswerError{Within: 4 * time.Second}
 			}
 			return answer, nil
 		})

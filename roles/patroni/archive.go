@@ -8,9 +8,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/postgres/tuning"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -23,7 +25,7 @@ type admission struct {
 	granted  bool
 }
 
-// isAdmitted is a [postgres.Admission]: it reports whether the applications' roles and databases may be created. It
+// isAdmitted reports whether the applications' roles and databases may be created. It
 // never fails the run, because a later restore needs the rest of the host to be set up.
 func (a *admission) isAdmitted(ctx context.Context, t *runner.Target) bool {
 	if a.granted || !hasArchive(t.View) {
@@ -92,7 +94,7 @@ func hasArchive(v *runner.View) bool { return v.Host.Archive() != nil }
 
 // checkVacant returns a refusal if the archive belongs to another cluster. Any other error means that the check failed.
 func checkVacant(ctx context.Context, t *runner.Target) error {
-	_, err := t.Query(ctx, modules.Command{Argv: []string{t.Host.Archive().Vacant}, User: postgres.Superuser,
+	_, err := t.Query(ctx, modules.Command{Argv: []string{t.Host.Archive().Vacant}, User: pgusers.Superuser,
 		Deadline: vacantDeadline})
 	var exit *modules.ExitError
 	if !errors.As(err, &exit) {
@@ -139,7 +141,7 @@ func (own installedConfig) refuseLostArchive(_ context.Context, t *runner.Target
 		Because("the inventory no longer has a repository for backups").
 		Next("add the repository again, or add a different one").
 		Next("or, to continue without backups, set archive_command: %s in postgres.parameters, and see "+
-			"\"Stop taking backups\" in docs/backups.md", postgres.NoArchive)
+			"\"Stop taking backups\" in docs/backups.md", tuning.NoArchive)
 }
 
 // hasArchiveSetting reports whether postgres.parameters configures WAL archiving explicitly. An empty archive_command

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/neterr"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
@@ -117,7 +118,7 @@ func findSilentRepositories(ctx context.Context, o *runner.Observer) (findings [
 	for _, target := range reach.PortsOf(o.View, "pgbackrest", false, o.Group(runner.Backups)...) {
 		host, address := target.Peer.Name, netip.AddrPortFrom(target.Peer.Address, uint16(target.Port.Number))
 		_, err := o.Get(ctx, modules.Request{URL: "http://" + address.String(), Deadline: greetingTimeout})
-		if !modules.HostGone(err) {
+		if !neterr.HostGone(err) {
 			continue
 		}
 		f := runner.Finding{

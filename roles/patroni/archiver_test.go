@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/neterr"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
@@ -40,9 +41,9 @@ func TestAFrozenBackupHostIsFoundWithoutWaitingWAL(t *testing.T) {
 		greeting error
 		want     int
 	}{
-		"quick, so not probed": {0, &modules.NoAnswerError{}, 0},
+		"quick, so not probed": {0, &neterr.NoAnswerError{}, 0},
 		"slow":                 {tailTimeout, io.EOF, 0},
-		"frozen":               {tailTimeout, &modules.NoAnswerError{}, 1},
+		"frozen":               {tailTimeout, &neterr.NoAnswerError{}, 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			h := fake.New()

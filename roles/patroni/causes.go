@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
@@ -269,7 +270,7 @@ func explainNoStream(ctx context.Context, o *runner.Observer, leader string) []r
 	what, cure := "replication to "+o.Host.Name+" fails", advice.Say("if this persists, ")
 	text = strings.ReplaceAll(text, "\n", " ")
 	reason, isRejected := memberwatch.QuoteRejection(logged, func(message string) bool {
-		return hostlog.IsLoginRejected(message, postgres.Replicator) || rejectedLogin.MatchString(message)
+		return hostlog.IsLoginRejected(message, pgusers.Replicator) || rejectedLogin.MatchString(message)
 	})
 	switch {
 	case isRejected:

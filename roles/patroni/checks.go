@@ -9,10 +9,11 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/patroni/identity"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/haproxy"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/fence"
@@ -21,13 +22,13 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/patroni/founding"
 	"github.com/pgrun/pgrun/roles/internal/patroni/health"
 	"github.com/pgrun/pgrun/roles/internal/patroni/watchdog"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/roles/internal/removevars"
 	"github.com/pgrun/pgrun/roles/internal/seam"
 	"github.com/pgrun/pgrun/roles/internal/state/restorestate"
 	"github.com/pgrun/pgrun/roles/patroni/internal/hardening"
 	"github.com/pgrun/pgrun/roles/patroni/internal/sortorder"
 	"github.com/pgrun/pgrun/roles/pgbouncer"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -196,7 +197,7 @@ func (own installedConfig) refuseFormerProxies(ctx context.Context, t *runner.Ta
 		unit, who, group, end string
 		port                  func() int
 	}{
-		{"haproxy", "postgres " + postgres.Probe, "balancers", "sudo systemctl disable --now haproxy",
+		{"haproxy", "postgres " + pgusers.Probe, "balancers", "sudo systemctl disable --now haproxy",
 			func() int { return writesPort(t.View) }},
 		{"pgbouncer", "postgres " + pgbouncer.Name, "poolers", "sudo systemctl disable --now pgbouncer; " +
 			"sudo systemctl stop 'pgbouncer*'", func() int { return runner.Section[*pgbouncer.Role](t.View).Port }},
@@ -292,11 +293,11 @@ func refuseDataElsewhere(ctx context.Context, r modules.Reader, previous, now st
 	if previous == "" || previous == now {
 		return nil
 	}
-	was, err := postgres.HoldsData(ctx, r, previous)
+	was, err := storage.HoldsData(ctx, r, previous)
 	if err != nil || !was {
 		return err
 	}
-	is, err := postgres.HoldsData(ctx, r, now)
+	is, err := storage.HoldsData(ctx, r, now)
 	if err != nil || is {
 		return err
 	}

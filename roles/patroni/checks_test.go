@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/neterr"
 	"github.com/pgrun/pgrun/internal/service/naming"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -115,7 +116,7 @@ func TestMembersOfASlowEtcdAreKnownInCheckMode(t *testing.T) {
 		s.put(membersKey+"db4", "", "")
 		m.SetUnit(modules.Unit{Name: "patroni.service", ActiveState: "active"})
 		m.Handle("POST", "http://10.0.0.11:2379/v3/*", func(modules.Request) (*modules.Response, error) {
-			return nil, &modules.NoAnswerError{Within: 4 * time.Second}
+			return nil, &neterr.NoAnswerError{Within: 4 * time.Second}
 		})
 		time.AfterFunc(5*time.Second, func() { s.serve(m) })
 		in := threeMembers(nil)

@@ -10,14 +10,16 @@ import (
 
 	"github.com/pgrun/pgrun/internal/hostcmd/archive"
 	"github.com/pgrun/pgrun/internal/hostcmd/replica"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/logins"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/copyplan"
 	"github.com/pgrun/pgrun/roles/internal/member/fence"
 	"github.com/pgrun/pgrun/roles/internal/member/settings"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
+	"github.com/pgrun/pgrun/roles/internal/postgres/objects"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/status/startup"
 	"github.com/pgrun/pgrun/roles/patroni/internal/hardening"
@@ -178,9 +180,9 @@ func (r *run) renderConfig(o *runner.Observer, machine postgres.Machine, limit s
 			// The timeline query uses the socket too: over TCP it would go to localhost, which no certificate covers.
 			UseUnixSocket: true, ReplicaSocket: true,
 			Authentication: map[string]credentials{
-				"superuser":   {Username: postgres.Superuser, Password: quotedString(r.SuperuserPassword.Reveal())},
-				"replication": r.upstreamLogin(postgres.Replicator, r.ReplicationPassword),
-				"rewind":      r.upstreamLogin(postgres.RewindUser, r.RewindPassword),
+				"superuser":   {Username: pgusers.Superuser, Password: quotedString(r.SuperuserPassword.Reveal())},
+				"replication": r.upstreamLogin(pgusers.Replicator, r.ReplicationPassword),
+				"rewind":      r.upstreamLogin(pgusers.RewindUser, r.RewindPassword),
 			},
 			Parameters:    buildLocalParameters(o.View, machine, paths.Socket),
 			HBA:           hbaLines(o.View),
@@ -302,7 +304,7 @@ func (r *Role) allTags(v *runner.View) map[string]any {
 	// This tag tells the leader which tablespace directories this member has. pgrun creates the directories before it
 	// writes Patroni's configuration.
 	if locations := postgresSection(v).Locations(); len(locations) > 0 {
-		tags[postgres.FoldersTag] = strings.Join(locations, " ")
+		tags[objects.FoldersTag] = strings.Join(locations, " ")
 	}
 	return tags
 }

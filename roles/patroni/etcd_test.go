@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/pgrun/pgrun/roles/etcd/api"
-	"github.com/pgrun/pgrun/roles/etcd/api/etcdtest"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
+	"github.com/pgrun/pgrun/internal/service/etcd/etcdtest"
 )
 
 // store is db1's etcd, through which hosts announce their data.

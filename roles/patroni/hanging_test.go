@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/neterr"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -16,7 +17,7 @@ func TestAPatroniThatHangsCountsInCheckMode(t *testing.T) {
 	asked := map[string]int{}
 	m.Handle("*", "http://10.0.0.11:8008/*", func(r modules.Request) (*modules.Response, error) {
 		asked[fmt.Sprint(r.Method, r.URL, r.Deadline)]++
-		return nil, fmt.Errorf("%s %s: %w", r.Method, r.URL, &modules.NoAnswerError{Within: 4 * time.Second})
+		return nil, fmt.Errorf("%s %s: %w", r.Method, r.URL, &neterr.NoAnswerError{Within: 4 * time.Second})
 	})
 	steps, err := c.Apply(t, "db1", "patroni", m, true)
 	if list := steps.Changed(); err != nil || len(list) != 1 || list[0] != "there is a leader" {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/roles/internal/logins"
 	"github.com/pgrun/pgrun/roles/patroni/internal/hardening"
 	"github.com/pgrun/pgrun/roles/pki"
@@ -15,9 +16,9 @@ import (
 // hbaLines returns the lines of pg_hba.conf; the first match wins. No line uses the "trust" method. The superuser may
 // connect only through the socket, unless a rule in the postgres section allows more.
 func hbaLines(v *runner.View) []string {
-	lines := append(append([]string{"local all " + postgres.Superuser + " peer"}, claimedRules(v)...), internalRules(v)...)
+	lines := append(append([]string{"local all " + pgusers.Superuser + " peer"}, claimedRules(v)...), internalRules(v)...)
 	lines = hardening.RequireTLS(v, lines...)
-	reserved := []string{postgres.Superuser, postgres.Replicator, postgres.RewindUser, postgres.Probe}
+	reserved := []string{pgusers.Superuser, pgusers.Replicator, pgusers.RewindUser, pgusers.Probe}
 	poolers := logins.ServerOf(v)
 	for i, r := range postgresSection(v).HBA {
 		// A rule admits a reserved role only if it names that role.
@@ -38,8 +39,8 @@ func hbaLines(v *runner.View) []string {
 	}
 	// Balancers and poolers connect from their own addresses.
 	kind := runner.Section[*pki.Role](v).HostRule()
-	for _, p := range postgres.Inside(v) {
-		lines = append(lines, kind+" all all "+postgres.Single(p)+" scram-sha-256")
+	for _, p := range logins.InsideHosts(v) {
+		lines = append(lines, kind+" all all "+logins.HostPrefix(p)+" scram-sha-256")
 	}
 	for _, network := range clusterSection(v).Networks {
 		lines = append(lines, kind+" all all "+network.Masked().String()+" scram-sha-256")
@@ -70,20 +71,20 @@ func claimedRules(v *runner.View) []string {
 // internalRules returns the rules for the database roles of Patroni and pgrun. Each role may connect only from the
 // hosts that use it.
 func internalRules(v *runner.View) []string {
-	lines := []string{"local replication " + postgres.Replicator + " scram-sha-256"}
+	lines := []string{"local replication " + pgusers.Replicator + " scram-sha-256"}
 	for _, address := range loopbackNetworks() {
-		lines = append(lines, scramRule("replication", postgres.Replicator, address))
+		lines = append(lines, scramRule("replication", pgusers.Replicator, address))
 	}
 	for _, p := range v.Partner().Group("postgres") {
-		lines = append(lines, "hostssl replication "+postgres.Replicator+" "+postgres.Single(p)+" scram-sha-256",
-			"hostssl all "+postgres.RewindUser+" "+postgres.Single(p)+" scram-sha-256")
+		lines = append(lines, "hostssl replication "+pgusers.Replicator+" "+logins.HostPrefix(p)+" scram-sha-256",
+			"hostssl all "+pgusers.RewindUser+" "+logins.HostPrefix(p)+" scram-sha-256")
 	}
 	for _, p := range v.Group("postgres") {
-		lines = append(lines, scramRule("replication", postgres.Replicator, postgres.Single(p)),
-			scramRule("all", postgres.RewindUser, postgres.Single(p)))
+		lines = append(lines, scramRule("replication", pgusers.Replicator, logins.HostPrefix(p)),
+			scramRule("all", pgusers.RewindUser, logins.HostPrefix(p)))
 	}
-	for _, p := range postgres.Inside(v) {
-		lines = append(lines, scramRule("postgres", postgres.Probe, postgres.Single(p)))
+	for _, p := range logins.InsideHosts(v) {
+		lines = append(lines, scramRule("postgres", pgusers.Probe, logins.HostPrefix(p)))
 	}
 	return lines
 }
@@ -147,7 +148,7 @@ func pinCommandSettings(local map[string]string, pg *postgres.Role, version int,
 func restAllowlist(v *runner.View) []string {
 	var addresses []string
 	for _, p := range v.Group("postgres") {
-		addresses = append(addresses, postgres.Single(p))
+		addresses = append(addresses, logins.HostPrefix(p))
 	}
 	return addresses
 }

@@ -14,6 +14,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/neterr"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
@@ -56,7 +57,7 @@ func findUnmanagedPrimary(ctx context.Context, o *runner.Observer) []runner.Find
 
 // refuseHungPrimary ends a run that cannot repair a second primary, before each of its requests waits for a timeout.
 func refuseHungPrimary(ctx context.Context, t *runner.Target) error {
-	if _, err := rest.Of(t.Host).Node(ctx, t); !modules.HostGone(err) {
+	if _, err := rest.Of(t.Host).Node(ctx, t); !neterr.HostGone(err) {
 		return nil
 	}
 	for _, f := range findUnmanagedPrimary(ctx, t.Observer) {
@@ -76,7 +77,7 @@ func isPatroniHung(ctx context.Context, o *runner.Observer) bool {
 	api := rest.Of(o.Host)
 	api.Deadline = time.Second // the status has already waited for it
 	_, err := api.Node(ctx, o)
-	return modules.HostGone(err)
+	return neterr.HostGone(err)
 }
 
 // findOtherPrimary returns the leader if that is another member, and accepts writes.

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/base/neterr"
 	"github.com/pgrun/pgrun/internal/status/observed"
 	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/modules"
@@ -114,7 +115,7 @@ func TestStatusQuotesWhyNoReplicaIsPromoted(t *testing.T) {
 }
 
 func TestASecondPrimaryWithAHungPatroniIsNotLeftToSite(t *testing.T) {
-	for silence, hangs := range map[error]bool{&modules.NoAnswerError{}: true, syscall.ECONNREFUSED: false} {
+	for silence, hangs := range map[error]bool{&neterr.NoAnswerError{}: true, syscall.ECONNREFUSED: false} {
 		status := showMember(t, "db2", func(m *machine) {
 			m.Handle("GET", "http://10.0.0.12:8008/*", func(modules.Request) (*modules.Response, error) { return nil, silence })
 			m.Put("/var/lib/postgresql/17/orders/postmaster.pid", "77\n\n\n5432\n")

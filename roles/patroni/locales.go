@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/locales"
 	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/postgres/pgserver"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -50,7 +51,7 @@ func (r *Role) refuseLocales(ctx context.Context, t *runner.Target) error {
 	if len(r.namedLocales(pg)) == 0 {
 		return nil
 	}
-	use, known := member.Server(t.View).LocaleUse(ctx, t)
+	use, known := pgserver.ReadLocaleUse(ctx, t, member.Server(t.View))
 	_, runs := rest.UsedLocales(ctx, t, t.Group("postgres"))
 	data, err := modules.Lookup(ctx, t, member.Server(t.View).Data+"/PG_VERSION")
 	if err != nil {
@@ -93,12 +94,12 @@ func refuseLocale(ctx context.Context, r modules.Reader, l postgres.NamedLocale,
 func (r *Role) ensureServerLocales(ctx context.Context, t *runner.Target) error {
 	// site.yml runs this action in a separate play, so that all members have a locale before the leader uses it.
 	s, named := member.Server(t.View), r.namedLocales(postgresSection(t.View))
-	use, known := s.LocaleUse(ctx, t)
+	use, known := pgserver.ReadLocaleUse(ctx, t, s)
 	if !known {
 		return nil
 	}
 	wanted := locales.Wanted{Named: named, Used: locales.Without(use.Names(), named)}
-	wanted.Unseen = s.UnseenLocales(ctx, t, slices.Concat(named, wanted.Used))
+	wanted.Unseen = pgserver.UnseenLocales(ctx, t, s, slices.Concat(named, wanted.Used))
 	if err := wanted.Ensure(ctx, t); err != nil {
 		return err
 	}
@@ -137,14 +138,14 @@ func localeFaults(ctx context.Context, o *runner.Observer, node rest.Node) ([]ru
 		return nil, nil
 	}
 	s := member.Server(o.View)
-	use, _ := s.LocaleUse(ctx, o) // an unresponsive server is reported as a separate fault
+	use, _ := pgserver.ReadLocaleUse(ctx, o, s) // an unresponsive server is reported as a separate fault
 	f, generate := runner.Finding{Code: fault.LocaleMissing}, advice.Say("to generate the locale, ").Run("site.yml")
 	if use.Shut {
 		what := "PostgreSQL on " + o.Host.Name + " lacks the cluster's locale"
 		return []runner.Finding{f.Cure(what, generate).Explain("The database postgres does not open.")}, nil
 	}
 	var faults []runner.Finding
-	for _, name := range s.UnseenLocales(ctx, o, use.Names()) {
+	for _, name := range pgserver.UnseenLocales(ctx, o, s, use.Names()) {
 		has, err := locales.Has(ctx, o, name)
 		if err != nil {
 			return faults, err

@@ -9,8 +9,8 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/pooling"
+	"github.com/pgrun/pgrun/roles/internal/postgres/objects"
 	"github.com/pgrun/pgrun/roles/pgbouncer"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -37,7 +37,7 @@ func refuseLockingPoolersOut(ctx context.Context, t *runner.Target) error {
 }
 
 func refusePasswordIf(ctx context.Context, t *runner.Target, isHarmful func([]pooling.Lookup) bool) error {
-	left := pgbouncer.LeftOut(t.Observer)
+	left := pooling.LeftOut(t.Observer)
 	if len(left) == 0 {
 		return nil
 	}
@@ -65,7 +65,7 @@ func willChangePoolerPassword(ctx context.Context, t *runner.Target) (bool, erro
 		&stored); err != nil {
 		return false, err
 	}
-	return stored != "" && !postgres.Verifies(stored, runner.Section[*pgbouncer.Role](t.View).Password.Reveal()), nil
+	return stored != "" && !objects.Verifies(stored, runner.Section[*pgbouncer.Role](t.View).Password.Reveal()), nil
 }
 
 // tryPoolers returns how the poolers fare with the role's current password. Check mode tries none.

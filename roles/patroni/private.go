@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/redact"
 	"github.com/pgrun/pgrun/internal/change/revision"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/roles/internal/member"
@@ -21,7 +22,7 @@ func listPrivateSettings(pg *postgres.Role) map[string]string {
 	defaults, _ := new(postgres.Role).Settings()
 	private := map[string]string{}
 	for name, value := range set {
-		if value != defaults[name] && !postgres.Shown(name, "string") && revision.IsPrivateSetting(name, value) {
+		if value != defaults[name] && !redact.IsSettingPublic(name, "string") && revision.IsPrivateSetting(name, value) {
 			private[name] = value
 		}
 	}

@@ -7,9 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/postgres/pgserver"
 )
 
 // fakeServer simulates the settings of PostgreSQL under Patroni: it runs with what its files contained when it last
@@ -127,11 +128,11 @@ func (s *fakeServer) liveSettings() (string, error) {
 			clear(s.newer)
 		}
 	}
-	live := postgres.Live{HBA: []postgres.Wrong{}, Loaded: loaded, Newer: slices.Sorted(maps.Keys(s.newer))}
+	live := pgserver.Live{HBA: []pgserver.Wrong{}, Loaded: loaded, Newer: slices.Sorted(maps.Keys(s.newer))}
 	running := s.postgresqlConf()
 	add := func(file, name, value string) {
 		running[name] = value
-		live.Entries = append(live.Entries, postgres.Entry{
+		live.Entries = append(live.Entries, pgserver.Entry{
 			File: s.config.PostgreSQL.DataDir + "/" + file, Line: len(live.Entries) + 1, Name: name, Text: value,
 		})
 	}
@@ -155,7 +156,8 @@ func (s *fakeServer) liveSettings() (string, error) {
 		return s.config.PostgreSQL.DataDir + "/postgresql.conf"
 	}
 	for name, value := range running {
-		row := postgres.Setting{Name: name, Type: "not modelled", Context: "sighup", Reset: value, Shown: value, Source: "configuration file", File: from(name)}
+		row := pgserver.Setting{Name: name, Type: "not modelled", Context: "sighup", Reset: value, Shown: value,
+			Source: "configuration file", File: from(name)}
 		if strings.HasSuffix(name, "_command") || strings.Contains(name, ".") || name == "search_path" {
 			row.Type = "string"
 		}

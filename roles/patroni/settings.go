@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/host/checkmode"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
-	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/loading"
 	"github.com/pgrun/pgrun/roles/internal/member/settings"
@@ -181,7 +181,7 @@ func (r *run) predictSettings(ctx context.Context, t *runner.Target, leader stri
 // wouldChangeSettings reports, in check mode, whether the run would change the settings in etcd, and therefore the
 // running configuration.
 func wouldChangeSettings(ctx context.Context, t *runner.Target) bool {
-	now, _ := modules.Now(t.Reader)
+	now, _ := checkmode.Now(t.Reader)
 	before, err := rest.Of(t.Host).Config(ctx, now)
 	if err != nil {
 		return false

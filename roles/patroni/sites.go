@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/guard/groups"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/cluster"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/sites"
 	"github.com/pgrun/pgrun/runner"
@@ -149,7 +149,7 @@ const headStart = 30 * time.Second
 
 // preferredSite returns cluster.preferred_site, or "" if the database hosts are at fewer than two sites.
 func preferredSite(v *runner.View) string {
-	if len(cluster.Sites(v, "postgres")) < 2 {
+	if len(groups.Sites(v, "postgres")) < 2 {
 		return ""
 	}
 	return clusterSection(v).PreferredSite

@@ -11,6 +11,7 @@ import (
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/host/checkmode"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
@@ -208,7 +209,7 @@ func (r *Role) planSlotRestarts(ctx context.Context, t *runner.Target, possible 
 	if !postponed && !t.Check || rest.Undelayed(t.View) < 2 {
 		return nil
 	}
-	now, _ := modules.Now(t.Reader)
+	now, _ := checkmode.Now(t.Reader)
 	live, err := rest.Of(t.Host).Config(ctx, now)
 	if err != nil {
 		return err

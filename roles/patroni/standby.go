@@ -11,6 +11,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member/settings"
 	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
+	"github.com/pgrun/pgrun/roles/internal/postgres/objects"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -58,7 +59,7 @@ func (r *Role) logicalSlots() (slots []member.LiveSlot) {
 // createOwnObjects is the subset of createObjects that creates only what PgBouncer's clients need. A cluster that was
 // cloned from an unmanaged server has none of these objects yet.
 func (r *Role) createOwnObjects(ctx context.Context, t *runner.Target) error {
-	return postgres.EnsureOwn(ctx, t, member.Server(t.View), r.ownRoles(t))
+	return objects.EnsureOwn(ctx, t, member.Server(t.View), r.ownRoles(t))
 }
 
 // prepareStandby prepares a member of a standby cluster or of its source. It must run before Patroni's files are

@@ -12,11 +12,11 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
+	"github.com/pgrun/pgrun/internal/service/etcd/journalkey"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/internal/status/details"
 	"github.com/pgrun/pgrun/internal/status/record"
-	"github.com/pgrun/pgrun/roles/etcd/api"
-	etcdjournal "github.com/pgrun/pgrun/roles/etcd/journal"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/fence"
 	"github.com/pgrun/pgrun/roles/internal/member/maintenance"
@@ -33,9 +33,9 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/status/reconnection"
 	"github.com/pgrun/pgrun/roles/internal/status/serverlimits"
 	"github.com/pgrun/pgrun/roles/internal/status/sessions"
+	"github.com/pgrun/pgrun/roles/internal/status/unitstatus"
 	"github.com/pgrun/pgrun/roles/patroni/internal/sites"
 	"github.com/pgrun/pgrun/roles/patroni/internal/watch"
-	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -57,11 +57,11 @@ func (r *run) readStatus(ctx context.Context, o *runner.Observer, measures bool)
 	server := sessions.NewServer(o)
 	o = server.Observer
 	err = runInParallel(func() error {
-		procedure, _ = etcdjournal.Glance(ctx, api.Of(o.View, o.Get), o.View) // the etcd hosts report their own faults
+		procedure, _ = journalkey.Glance(ctx, api.Of(o.View, o.Get), o.View) // the etcd hosts report their own faults
 		unfinished = append(restoreFaults(o, procedure), explainStop(fault.ClusterFenced, fence.Check(ctx, o))...)
 		return nil
 	}, func() (err error) {
-		status, err = service.DownAs(ctx, o, "Patroni", conf.Unit, ownFault(fault.ServiceDown, runner.FaultDown))
+		status, err = unitstatus.DownAs(ctx, o, "Patroni", conf.Unit, ownFault(fault.ServiceDown, runner.FaultDown))
 		if down = err != nil || len(status.Findings) > 0; down {
 			status.AddFindings(r.explainSilence(ctx, o)...)
 			if open := upgradestate.Unfinished(ctx, o.Get, o.View); open != nil { // site.yml refuses to run
@@ -83,7 +83,7 @@ func (r *run) readStatus(ctx context.Context, o *runner.Observer, measures bool)
 	if !slices.ContainsFunc(status.Findings, func(f runner.Finding) bool {
 		return f.Kind == runner.FaultNotInstalled || f.Layer == runner.LayerProcedure
 	}) {
-		status.AddFindings(service.MissingFiles(ctx, o, "Patroni", conf.Path)...)
+		status.AddFindings(unitstatus.MissingFiles(ctx, o, "Patroni", conf.Path)...)
 	}
 	if server.IsPrimary && measures {
 		status.AddFindings(findLackOfBackups(o.View)...)

@@ -10,13 +10,15 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/poll"
+	"github.com/pgrun/pgrun/internal/host/datadir"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/roles/pki"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -37,10 +39,10 @@ func (f *configFile) setWALDir(dir string) {
 // ensureStorage creates the tablespace directories that this member needs.
 func (r *Role) ensureStorage(ctx context.Context, t *runner.Target) error {
 	paths, declared := member.Paths(t.View), postgresSection(t.View).Locations()
-	if err := postgres.RefuseLocations(ctx, t.Observer, paths.Data, declared); err != nil {
+	if err := storage.RefuseLocations(ctx, t.Observer, paths.Data, declared); err != nil {
 		return err
 	}
-	if err := postgres.EnsureLocations(ctx, t, declared); err != nil {
+	if err := storage.EnsureLocations(ctx, t, declared); err != nil {
 		return err
 	}
 	if paths.WAL != "" {
@@ -85,11 +87,11 @@ func requireDisks(ctx context.Context, t *runner.Target, dirs []string) error {
 func ensureLocations(ctx context.Context, t *runner.Target, locations []string) (err error) {
 	var wanted []string
 	for _, dir := range locations {
-		if why := modules.SystemFolder(dir); why == "" {
+		if why := datadir.SystemFolder(dir); why == "" {
 			wanted = append(wanted, dir)
 		} else if stat, err := modules.Lookup(ctx, t, dir); err != nil {
 			return err
-		} else if stat == nil || stat.Owner != postgres.Superuser {
+		} else if stat == nil || stat.Owner != pgusers.Superuser {
 			return runner.Refusing("pgrun will not create the directory for one of the leader's tablespaces on %s",
 				t.Host.Name).Because("%s", why)
 		}
@@ -97,10 +99,10 @@ func ensureLocations(ctx context.Context, t *runner.Target, locations []string) 
 	if wanted, err = unpreparedDirs(ctx, t, wanted); err != nil {
 		return err
 	}
-	if err := postgres.RefuseLocations(ctx, t.Observer, member.Server(t.View).Data, wanted); err != nil {
+	if err := storage.RefuseLocations(ctx, t.Observer, member.Server(t.View).Data, wanted); err != nil {
 		return fmt.Errorf("the leader has a tablespace that this host could not copy: %w", err)
 	}
-	return postgres.EnsureLocations(ctx, t, wanted)
+	return storage.EnsureLocations(ctx, t, wanted)
 }
 
 // unpreparedDirs returns the directories that still need preparing. An empty directory owned by postgres is left out,
@@ -112,7 +114,7 @@ func unpreparedDirs(ctx context.Context, r modules.Reader, dirs []string) (left 
 			if err != nil {
 				return nil, err
 			}
-			if stat.Owner == postgres.Superuser || stat.Target != "" {
+			if stat.Owner == pgusers.Superuser || stat.Target != "" {
 				continue
 			}
 		}
@@ -123,7 +125,7 @@ func unpreparedDirs(ctx context.Context, r modules.Reader, dirs []string) (left 
 
 // isNotAdmitted recognizes the errors from a leader that this run has not yet updated with this host's address or a new
 // password.
-func isNotAdmitted(text string) bool { return hostlog.IsLoginRejected(text, postgres.RewindUser) }
+func isNotAdmitted(text string) bool { return hostlog.IsLoginRejected(text, pgusers.RewindUser) }
 
 func (r *Role) leaderLocationsNow(ctx context.Context, t *runner.Target) ([]string, error) {
 	return r.leaderLocations(ctx, t, 0)
@@ -172,8 +174,8 @@ func (r *Role) queryLocations(ctx context.Context, h modules.Host, o *runner.Obs
 	}
 	password := strings.NewReplacer(`\`, `\\`, ":", `\:`).Replace(r.RewindPassword.Reveal())
 	if err := h.WriteFile(ctx, modules.Content{
-		Path: askPassfile, Data: []byte("*:*:postgres:" + postgres.RewindUser + ":" + password + "\n"),
-		Attributes: modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o600},
+		Path: askPassfile, Data: []byte("*:*:postgres:" + pgusers.RewindUser + ":" + password + "\n"),
+		Attributes: modules.Attributes{Owner: pgusers.Superuser, Group: pgusers.Superuser, Mode: 0o600},
 	}); err != nil {
 		return nil, err
 	}
@@ -181,7 +183,7 @@ func (r *Role) queryLocations(ctx context.Context, h modules.Host, o *runner.Obs
 	script := modules.Script{
 		Bin: member.Server(o.View).Bin + "/psql",
 		Remote: fmt.Sprintf("host=%s port=%d user=%s passfile=%s connect_timeout=5 application_name=pgrun",
-			endpoint.Address, endpoint.Port, postgres.RewindUser, askPassfile),
+			endpoint.Address, endpoint.Port, pgusers.RewindUser, askPassfile),
 		Text: "SELECT pg_catalog.pg_tablespace_location(oid) FROM pg_catalog.pg_tablespace ORDER BY 1;",
 	}
 	if own, err := conf.Read(ctx, h); allHaveCerts(o.View) && (err != nil || own.Verifies()) {

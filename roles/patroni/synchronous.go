@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/runner"
@@ -101,7 +102,7 @@ func commonMode(snapshot rest.Snapshot) string {
 
 // modeOf returns the best synchronous mode that a version of Patroni supports.
 func modeOf(version string) string {
-	major, _, _ := strings.Cut(apt.Upstream(version), ".")
+	major, _, _ := strings.Cut(versions.Upstream(version), ".")
 	if n, err := strconv.Atoi(major); err == nil && n >= quorumSince {
 		return synchronousQuorum
 	}
@@ -136,13 +137,13 @@ func (r *Role) refuseOldPatroni(ctx context.Context, t *runner.Target) error {
 	if r.SynchronousMode != synchronousQuorum {
 		return nil
 	}
-	versions, err := apt.Offers(ctx, t, "patroni")
+	offers, err := apt.Offers(ctx, t, "patroni")
 	if err != nil {
 		return err
 	}
-	version := cmp.Or(versions["patroni"].Installed,
-		versions["patroni"].Candidate) // in check mode it may not be installed yet
-	if apt.Upstream(version) != "" && modeOf(version) != synchronousQuorum {
+	version := cmp.Or(offers["patroni"].Installed,
+		offers["patroni"].Candidate) // in check mode it may not be installed yet
+	if versions.Upstream(version) != "" && modeOf(version) != synchronousQuorum {
 		return runner.Refusing("synchronous_mode: quorum needs Patroni 4, but this host has %s", version).
 			Next("set \"synchronous_mode: on\", or install packages from apt.postgresql.org (see the apt_repo section)")
 	}

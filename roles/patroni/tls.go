@@ -12,11 +12,13 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/logins"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
+	"github.com/pgrun/pgrun/roles/internal/pooling"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/pgbouncer"
 	"github.com/pgrun/pgrun/roles/pki"
@@ -28,10 +30,11 @@ import (
 func neededCertificates(v *runner.View) []runner.Certificate {
 	var list []runner.Certificate
 	if usesManagedCert(v) {
-		list = append(list, runner.Certificate{Purpose: conf.Certificate, Owner: postgres.Superuser, Through: runner.DoorWrites})
+		list = append(list, runner.Certificate{Purpose: conf.Certificate, Owner: pgusers.Superuser,
+			Through: runner.DoorWrites})
 	}
 	if runner.Section[*pki.Role](v).Between() {
-		list = append(list, runner.Certificate{Purpose: Name, Owner: postgres.Superuser, Client: true})
+		list = append(list, runner.Certificate{Purpose: Name, Owner: pgusers.Superuser, Client: true})
 	}
 	return list
 }
@@ -138,7 +141,7 @@ func ensureClientCA(ctx context.Context, t *runner.Target) error {
 	}
 	bundle = strings.TrimSpace(bundle) + "\n"
 	// It is trusted even without a cert rule, since a pooler keeps presenting it until its own play has run.
-	if pgbouncer.InFront(t.View) {
+	if pooling.InFront(t.View) {
 		certificate, _, err := logins.DeriveCertificate(t.Cluster, runner.Section[*pgbouncer.Role](t.View).Password)
 		if err != nil {
 			return err
@@ -147,7 +150,7 @@ func ensureClientCA(ctx context.Context, t *runner.Target) error {
 	}
 	return t.Ensure(ctx, modules.Directory{Path: path.Dir(logins.ServerCAPath), Attributes: modules.Root(0o755)},
 		modules.File{Path: logins.ServerCAPath, Content: bundle,
-			Attributes: modules.Attributes{Owner: "root", Group: postgres.Superuser, Mode: 0o640}})
+			Attributes: modules.Attributes{Owner: "root", Group: pgusers.Superuser, Mode: 0o640}})
 }
 
 // setServerTLS adds this host's certificate and the clients' CA to the member's local PostgreSQL configuration.
@@ -240,7 +243,7 @@ func hasValidCert(
 		return false, fmt.Errorf("the PostgreSQL address of host %s is unknown", p.Name)
 	}
 	where := fmt.Sprintf("host=%s port=%d user=%s dbname=postgres sslmode=%s sslrootcert=%s", p.Address,
-		known.PostgresPort, postgres.Probe, conf.Verify, caFile)
+		known.PostgresPort, pgusers.Probe, conf.Verify, caFile)
 	return member.Answers(ctx, r, with, "--dbname="+where)
 }
 

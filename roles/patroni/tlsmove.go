@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/pgrun/pgrun/internal/guard/plaintext"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
@@ -16,7 +17,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// staysPlain reports whether this member goes on without TLS until the action pki.EnableAction.
+// staysPlain reports whether this member goes on without TLS until the action plaintext.EnableAction.
 func staysPlain(ctx context.Context, o *runner.Observer) bool {
 	switch readInstalled(ctx, o).Etcd.Protocol {
 	case "":
@@ -29,7 +30,7 @@ func staysPlain(ctx context.Context, o *runner.Observer) bool {
 
 func (r *run) enableTLSAction(work maintenance.Work) runner.Action {
 	return runner.Action{
-		Name: pki.EnableAction, Wanted: pki.WantsMove, OneByOne: true, Gate: work.Healthy, Settle: member.Settle,
+		Name: plaintext.EnableAction, Wanted: pki.WantsMove, OneByOne: true, Gate: work.Healthy, Settle: member.Settle,
 		Do: r.enableTLS,
 		Due: func(ctx context.Context, o *runner.Observer) (string, error) {
 			if !pki.MayAdvance(ctx, o) || !staysPlain(ctx, o) || !pki.AllServeTLS(ctx, o, "etcd") {

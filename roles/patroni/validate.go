@@ -6,11 +6,14 @@ import (
 	"strconv"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/redact"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
+	"github.com/pgrun/pgrun/roles/internal/postgres/objects"
 	"github.com/pgrun/pgrun/roles/patroni/internal/hardening"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -153,7 +156,7 @@ func (r *Role) ValidateSecrets(v *runner.View) {
 		value := s.secret.Reveal()
 		switch {
 		case value == "": // Validate has reported it
-		case !postgres.Encodable(value):
+		case !objects.Encodable(value):
 			v.Problem(s.key, "has characters other than printable ASCII, which programs encode in different ways; generate "+
 				"one with `openssl rand -base64 24`")
 		case len(value) < minPasswordLength && s.key == "replication_password" && hasForeignSource(v):
@@ -163,16 +166,16 @@ func (r *Role) ValidateSecrets(v *runner.View) {
 				"rand -base64 24`", len(value), minPasswordLength)
 		}
 	}
-	hardening.ValidatePassword(v, "superuser_password", postgres.Superuser, r.SuperuserPassword.Reveal())
-	hardening.ValidatePassword(v, "replication_password", postgres.Replicator, r.ReplicationPassword.Reveal())
-	hardening.ValidatePassword(v, "rewind_password", postgres.RewindUser, r.RewindPassword.Reveal())
+	hardening.ValidatePassword(v, "superuser_password", pgusers.Superuser, r.SuperuserPassword.Reveal())
+	hardening.ValidatePassword(v, "replication_password", pgusers.Replicator, r.ReplicationPassword.Reveal())
+	hardening.ValidatePassword(v, "rewind_password", pgusers.RewindUser, r.RewindPassword.Reveal())
 }
 
 // reportSourcePassword accepts a short password that must match the source's, if the output can mask it.
 func reportSourcePassword(v *runner.View, s password) {
 	if s.secret.Short() != "" {
 		v.Problem(s.key, "needs at least %d characters, or the output cannot mask it: change the password of replicator "+
-			"on the source and in its replicas' configuration, as docs/adoption.md describes", config.Shortest)
+			"on the source and in its replicas' configuration, as docs/adoption.md describes", redact.MinSecret)
 		return
 	}
 	v.Warning(s.key, "has fewer than %d characters, which is accepted while it must match the source's; after the "+

@@ -8,8 +8,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/internal/packaged"
 	"github.com/pgrun/pgrun/roles/internal/reload"
 	"github.com/pgrun/pgrun/roles/internal/timezones"
 	"github.com/pgrun/pgrun/roles/pki"
@@ -138,7 +140,7 @@ func (r *Role) installPackages(ctx context.Context, t *runner.Target) error {
 			return err
 		}
 	}
-	steps := append([]modules.Module{service.Install(t.View, aptPackages(t.View))},
+	steps := append([]modules.Module{packaged.Install(t.View, aptPackages(t.View))},
 		layoutOf(t.View).guestAccountSteps()...)
 	if err := t.Ensure(ctx, steps...); err != nil {
 		return err
@@ -189,7 +191,7 @@ func (r *Role) readSizing(ctx context.Context, o *runner.Observer) (sizing, erro
 	queue, err := r.queueLimitMB(ctx, o)
 	return sizing{
 		processes: r.processCount(o.Facts.CPUs), queueMB: queue, cpus: o.Facts.CPUs,
-		hasBlocks: !apt.Older(version, blocksSince),
+		hasBlocks: !versions.Older(version, blocksSince),
 	}, err
 }
 
@@ -201,7 +203,7 @@ func (r *Role) refuseUnknownOptions(ctx context.Context, t *runner.Target) error
 	if err != nil {
 		return err
 	}
-	return r.Options.RefuseUnknown(ctx, t, r.renderConfig(t.View, size))
+	return r.Options.sections().RefuseUnknown(ctx, t, r.renderConfig(t.View, size))
 }
 
 func (r *Role) processCount(cpus int) int {

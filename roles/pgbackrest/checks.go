@@ -8,10 +8,11 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/userdb"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/packaged"
 	"github.com/pgrun/pgrun/roles/pki"
-	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -72,12 +73,12 @@ func (r *Role) refuseLoss(ctx context.Context, t *runner.Target) error {
 
 // checkRepoDir checks that the repository's directory can be used or created. It changes nothing.
 func (r *Role) checkRepoDir(ctx context.Context, t *runner.Target) error {
-	accounts, err := modules.Accounts(ctx, t)
+	accounts, err := userdb.ReadAccounts(ctx, t)
 	if err != nil {
 		return err
 	}
 	// A user that does not exist yet may get the UID that owns the directory.
-	if slices.ContainsFunc(accounts, func(a modules.Account) bool { return a.Name == layoutOf(t.View).User() }) {
+	if slices.ContainsFunc(accounts, func(a userdb.Account) bool { return a.Name == layoutOf(t.View).User() }) {
 		if err := r.refuseForeignDir(ctx, t); err != nil {
 			return err
 		}
@@ -92,7 +93,7 @@ func (r *Role) checkGuestInstall(ctx context.Context, t *runner.Target) error {
 	if _, err := r.Installation(ctx, t.Observer); err != nil {
 		return err
 	}
-	return service.RefuseWithoutOwner(ctx, t.Observer, aptPackages(t.View))
+	return packaged.RefuseWithoutOwner(ctx, t.Observer, aptPackages(t.View))
 }
 
 // refuseShared refuses a backup host that belongs to another cluster. This cluster's configuration and certificates

@@ -8,10 +8,10 @@ import (
 
 	"github.com/pgrun/pgrun/internal/host/parallelism"
 	"github.com/pgrun/pgrun/internal/hostcmd/archive"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/roles/internal/backups/options"
 	"github.com/pgrun/pgrun/roles/pki"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -25,7 +25,7 @@ const (
 // configFile builds a pgBackRest configuration file.
 type configFile struct {
 	strings.Builder
-	options *options.Sections
+	options options.Sections
 	isGuest bool
 }
 
@@ -46,7 +46,7 @@ type sizing struct {
 
 // chooseProcesses returns the processes that the inventory sets for a command, or else automatic.
 func (r *Role) chooseProcesses(command string, automatic int) int {
-	return cmp.Or(r.Options.FindProcesses(command), r.Processes, automatic)
+	return cmp.Or(r.Options.sections().FindProcesses(command), r.Processes, automatic)
 }
 
 // countRestoreProcesses returns the default for a replica's copy, and on a backup host for a restore test or a copy.
@@ -123,7 +123,7 @@ func (r *Role) writeTimeouts(f *configFile, v *runner.View) {
 
 // writeGlobal writes the options that all configurations share.
 func (r *Role) writeGlobal(f *configFile, v *runner.View, s sizing, locks string) {
-	f.options, f.isGuest = r.Options, v.Host.Guest()
+	f.options, f.isGuest = r.Options.sections(), v.Host.Guest()
 	f.startSection("global")
 	f.setOption("compress-type", "zst")
 	f.setOption("lock-path", locks)
@@ -225,7 +225,7 @@ func (r *Role) writePgHosts(f *configFile, v *runner.View) {
 		set("path", m.Data)
 		set("port", m.Port)
 		set("socket-path", m.Socket)
-		set("user", postgres.Superuser)
+		set("user", pgusers.Superuser)
 	}
 	if v.Host.In("postgres") {
 		add(v.Host)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/host/datadir"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -34,7 +35,7 @@ func (r *Role) ensureRepoDir(ctx context.Context, t *runner.Target) error {
 // refuseForeignDir refuses a non-empty directory that belongs to another user.
 func (r *Role) refuseForeignDir(ctx context.Context, t *runner.Target) error {
 	l := layoutOf(t.View)
-	owner, err := modules.SomebodyElses(ctx, t, r.Folder, l.User())
+	owner, err := datadir.SomebodyElses(ctx, t, r.Folder, l.User())
 	if err != nil {
 		return err
 	}
@@ -100,9 +101,9 @@ func (r *Role) refuseUnmounted(ctx context.Context, t *runner.Target) error {
 	if dir == "" {
 		return nil
 	}
-	why, err := modules.UnmountedInFstab(ctx, t, dir)
+	why, err := datadir.UnmountedInFstab(ctx, t, dir)
 	if err == nil && why == "" {
-		why, err = modules.Unmounted(ctx, t, dir)
+		why, err = datadir.Unmounted(ctx, t, dir)
 	}
 	if err != nil || why == "" {
 		return err

@@ -7,7 +7,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/pgmonitor"
+	"github.com/pgrun/pgrun/roles/internal/textfiles"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -35,7 +35,7 @@ NoNewPrivileges=yes
 // collects metric files from this directory.
 func missingWALDir(v *runner.View) string {
 	if v.Monitored() {
-		return pgmonitor.TextFilesOf(v)
+		return textfiles.DirOf(v)
 	}
 	return layoutOf(v).Dir()
 }
@@ -58,11 +58,11 @@ func backupMetricsStep(v *runner.View) modules.Module {
 	l := layoutOf(v)
 	command := modules.Command{Argv: []string{l.scriptPath(backup.Metrics()), "backup"}, Env: l.Env()}
 	needed := func(ctx context.Context, r modules.Reader) (string, error) {
-		monitored, err := modules.Lookup(ctx, r, pgmonitor.TextFilesOf(v))
+		monitored, err := modules.Lookup(ctx, r, textfiles.DirOf(v))
 		if err != nil || monitored == nil {
 			return "", err
 		}
-		if known, err := modules.Lookup(ctx, r, pgmonitor.TextFilesOf(v)+"/pgrun_backup.prom"); err != nil || known != nil {
+		if known, err := modules.Lookup(ctx, r, textfiles.DirOf(v)+"/pgrun_backup.prom"); err != nil || known != nil {
 			return "", err
 		}
 		return "there are none yet", nil
@@ -91,7 +91,7 @@ WantedBy=timers.target
 // monitoring, by `pgrun status`.
 func droppedFile(v *runner.View) string {
 	if v.Monitored() {
-		return pgmonitor.TextFiles + "/pgrun_dropped.prom"
+		return textfiles.Dir + "/pgrun_dropped.prom"
 	}
 	return configDir + "/dropped"
 }

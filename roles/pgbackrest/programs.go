@@ -10,7 +10,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/program"
-	"github.com/pgrun/pgrun/roles/pgmonitor"
+	"github.com/pgrun/pgrun/roles/internal/textfiles"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -49,9 +49,9 @@ func (r *Role) backupSettings(v *runner.View, facts runner.Facts) backup.Setting
 	l, major := layoutOf(v), runner.Section[*cluster.Role](v).PostgresVersion
 	s := backup.Settings{
 		Stanza: v.Cluster, User: l.User(), Repositories: map[int]string{},
-		Standby: r.runsTLSServer(v) && rest.Undelayed(v) > 1 && r.Options.Find("backup", "backup-standby") != "n",
+		Standby: r.runsTLSServer(v) && rest.Undelayed(v) > 1 && r.Options.sections().Find("backup", "backup-standby") != "n",
 		Socket:  hostInfoOf(v.Host).Socket, Port: hostInfoOf(v.Host).Port,
-		Metrics: pgmonitor.TextFilesOf(v), Missing: missingWALDir(v), IsAlone: v.Size(group) < 2,
+		Metrics: textfiles.DirOf(v), Missing: missingWALDir(v), IsAlone: v.Size(group) < 2,
 		Expiry: r.describeExpiry(),
 		Trial: backup.Trial{
 			Scheduled: r.Schedule.Trial != "", Unit: l.restoreTestName(), Folder: r.restoreTestDir(), Report: r.reportPath(),

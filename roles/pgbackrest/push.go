@@ -10,11 +10,11 @@ import (
 
 	"github.com/pgrun/pgrun/internal/hostcmd/archive"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 	"github.com/pgrun/pgrun/roles/internal/program"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -79,7 +79,7 @@ func (r *Role) pushRepos(v *runner.View) []repository {
 // pushFiles returns one archive-push configuration per repository. It also removes the configurations of former
 // repositories, because those files contain the encryption password.
 func (r *Role) pushFiles(ctx context.Context, t *runner.Target, s sizing) ([]modules.Module, error) {
-	private := modules.Attributes{Owner: "root", Group: postgres.Superuser, Mode: 0o640}
+	private := modules.Attributes{Owner: "root", Group: pgusers.Superuser, Mode: 0o640}
 	var files []modules.Module
 	var wanted []string
 	for _, p := range r.pushRepos(t.View) {

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
+	"github.com/pgrun/pgrun/internal/service/etcd/etcdtest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/roles/etcd/api/etcdtest"
 	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/internal/census/censustest"
 	"github.com/pgrun/pgrun/roles/internal/program"

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/state/clonestate"
 	"github.com/pgrun/pgrun/roles/internal/state/restorestate"
 	"github.com/pgrun/pgrun/runner"

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
@@ -36,7 +37,7 @@ func quoteEnd(end job.End) string {
 	lines := slices.DeleteFunc(slices.Clone(end.Log), func(line string) bool {
 		return strings.HasPrefix(line, "+ ") || strings.Contains(line, end.Unit.Name) && !strings.Contains(line, "killed")
 	})
-	return cmp.Or(modules.LastLines(strings.Join(lines, "\n"), 20), "it was stopped")
+	return cmp.Or(quote.LastLines(strings.Join(lines, "\n"), 20), "it was stopped")
 }
 
 // restoredDataSandbox returns systemd settings that confine a PostgreSQL server running on restored data. The data may

@@ -27,14 +27,15 @@ func (r *Role) keepRetention(ctx context.Context, o *runner.Observer) (*Role, er
 		return r, nil
 	}
 	kept := *r
-	kept.KeepDays, kept.KeepFull, kept.Options = former.Days, former.Full, r.Options.WithKeepDiff(former.Diff)
+	kept.KeepDays, kept.KeepFull, kept.Options = former.Days, former.Full, r.Options.withKeepDiff(former.Diff)
 	return &kept, nil
 }
 
 // describeExpiry returns what pgbackrest.options says about the expiry after a backup.
 func (r *Role) describeExpiry() backup.Expiry {
 	return backup.Expiry{
-		IsOff: r.Options.Find("backup", "expire-auto") == "n", KeepDiff: r.Options.Find("backup", options.KeepDiff),
-		KeepHistory: r.Options.Find("backup", "repo-retention-history"),
+		IsOff:       r.Options.sections().Find("backup", "expire-auto") == "n",
+		KeepDiff:    r.Options.sections().Find("backup", options.KeepDiff),
+		KeepHistory: r.Options.sections().Find("backup", "repo-retention-history"),
 	}
 }

@@ -70,7 +70,7 @@ type Role struct {
 	// Further pgBackRest options by command, such as `backup: {compress-level: 6}`. They replace pgrun's defaults. A list
 	// repeats an option. Write repo-NAME without a number: it applies to each repository. Options that pgrun owns are
 	// refused, and so are those that the host's pgBackRest does not know.
-	Options *options.Sections `yaml:"options"`
+	Options *Options `yaml:"options"`
 }
 
 // Schedule has a systemd calendar expression for each backup type; "" means never. Times are in the host's time zone.

@@ -242,10 +242,10 @@ func (s *S3) precheckCandidateVersion(ctx context.Context, o *runner.Observer) e
 }
 
 func (s *S3) refuseVersion(o *runner.Observer, version string, cure advice.Text) error {
-	if !apt.Older(version, "2.58") {
+	if !versions.Older(version, "2.58") {
 		return nil
 	}
 	return runner.Refusing("pgbackrest.s3.bucket %q has a dot, which needs pgBackRest 2.58 or later", s.Bucket).
-		Because("the version for %s is %s", o.Host.Name, apt.Upstream(version)).
+		Because("the version for %s is %s", o.Host.Name, versions.Upstream(version)).
 		Next("use a bucket without a dot").Next("or %s", cure)
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/backups/retention"
 	"github.com/pgrun/pgrun/roles/internal/seam"
-	"github.com/pgrun/pgrun/roles/pgmonitor"
+	"github.com/pgrun/pgrun/roles/internal/textfiles"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -50,7 +50,7 @@ var lastBackupFailed = regexp.MustCompile(`(?m)^pgrun_backup_last_failed\S* 1$`)
 //
 // Bounded: the metrics take one `pgbackrest info`.
 func renewMetrics(ctx context.Context, t *runner.Target) error {
-	metrics, _ := t.ReadFile(ctx, pgmonitor.TextFilesOf(t.View)+"/pgrun_backup.prom", modules.MaxFile)
+	metrics, _ := t.ReadFile(ctx, textfiles.DirOf(t.View)+"/pgrun_backup.prom", modules.MaxFile)
 	if len(metrics) == 0 { // the host is not monitored, or has taken no backup
 		return nil
 	}

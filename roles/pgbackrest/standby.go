@@ -7,6 +7,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/hostcmd/archive"
 	"github.com/pgrun/pgrun/internal/hostcmd/region"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
@@ -14,7 +15,6 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/state/regionstate"
 	"github.com/pgrun/pgrun/roles/pki"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -72,7 +72,7 @@ func (r *Role) sourceFiles(ctx context.Context, t *runner.Target) []modules.Modu
 	if there, _ := modules.Lookup(ctx, t, archive.SourceConfig); text == "" && there == nil || t.Host.Guest() {
 		return nil
 	}
-	private := modules.Attributes{Owner: "root", Group: postgres.Superuser, Mode: 0o640}
+	private := modules.Attributes{Owner: "root", Group: pgusers.Superuser, Mode: 0o640}
 	file := modules.File{Path: archive.SourceConfig, Content: text, Absent: text == "", Attributes: private}
 	return []modules.Module{file}
 }

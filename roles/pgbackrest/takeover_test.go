@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/neterr"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/census"
@@ -48,7 +49,7 @@ func (f formerHosts) simulate(h *fake.Host) {
 	}, "pgbackrest", "repo-ls")
 }
 
-var errFirewalled = &modules.NoAnswerError{Within: time.Second}
+var errFirewalled = &neterr.NoAnswerError{Within: time.Second}
 
 func TestBackupHostOfARunningCluster(t *testing.T) {
 	for name, x := range map[string]struct {

@@ -3,7 +3,7 @@ package pgbackrest
 import (
 	"gopkg.in/yaml.v3"
 
-	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 	"github.com/pgrun/pgrun/internal/guard/traits"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -23,13 +23,13 @@ func (*Role) Traits() traits.Traits {
 }
 
 func findBucketPassword(section *yaml.Node) *yaml.Node {
-	_, s3 := config.Get(section, "s3")
+	_, s3 := yamlnode.Get(section, "s3")
 	if s3 == nil || s3.Kind != yaml.MappingNode {
 		return nil
 	}
-	_, password := config.Get(s3, "cipher_pass")
+	_, password := yamlnode.Get(s3, "cipher_pass")
 	if password == nil {
-		_, password = config.Get(section, "cipher_pass")
+		_, password = yamlnode.Get(section, "cipher_pass")
 	}
 	return password
 }

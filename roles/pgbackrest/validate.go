@@ -6,8 +6,9 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
-	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/internal/host/datadir"
 	"github.com/pgrun/pgrun/roles/internal/backups/retention"
+	"github.com/pgrun/pgrun/roles/internal/postgres/objects"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -22,7 +23,7 @@ var (
 // Validate reports problems in the inventory's pgbackrest section.
 func (r *Role) Validate(v *runner.View) {
 	warnOfGuestPackages(v)
-	r.Options.Validate(v) // a clone without backups reads them too
+	r.Options.sections().Validate(v) // a clone without backups reads them too
 	if !r.Wanted(v) {
 		return
 	}
@@ -74,7 +75,7 @@ func (r *Role) validateDirs(v *runner.View) {
 		}
 		if !dirForm.MatchString(dir) || path.Clean(dir) != dir {
 			v.Problem(key, "%q must be an absolute path of letters, digits, . _ and -, without . or .. in it", dir)
-		} else if why := modules.SystemFolder(dir); why != "" {
+		} else if why := datadir.SystemFolder(dir); why != "" {
 			v.Problem(key, "%s", why)
 		}
 	}
@@ -154,7 +155,7 @@ func (r *Role) ValidateSecrets(v *runner.View) {
 	if !r.Wanted(v) {
 		return
 	}
-	r.Options.ValidateSecrets(v)
+	r.Options.sections().ValidateSecrets(v)
 	secrets := map[string]string{"cipher_pass": r.CipherPass.Reveal()}
 	if r.S3 != nil {
 		secrets["s3.key"], secrets["s3.key_secret"] = r.S3.Key.Reveal(), r.S3.KeySecret.Reveal()
@@ -164,7 +165,7 @@ func (r *Role) ValidateSecrets(v *runner.View) {
 	for key, value := range secrets {
 		switch {
 		case value == "":
-		case !postgres.Encodable(value) || strings.TrimSpace(value) != value:
+		case !objects.Encodable(value) || strings.TrimSpace(value) != value:
 			v.Problem(key, "has characters that are not printable ASCII, or a space at its beginning or end")
 		case strings.HasSuffix(key, "cipher_pass") && len(value) < 16:
 			v.Problem(key, "has %d characters but needs at least 16 to resist guessing; generate a password with "+

@@ -23,7 +23,7 @@ func installedVersion(ctx context.Context, o *runner.Observer) (map[string]strin
 	if err != nil || version == "" {
 		return nil, err
 	}
-	return map[string]string{"pgBackRest": apt.Upstream(version)}, nil
+	return map[string]string{"pgBackRest": versions.Upstream(version)}, nil
 }
 
 // refuseOtherVersion refuses a new host that cannot get the version of its peers.
@@ -98,6 +98,7 @@ func needsAlignment(ctx context.Context, o *runner.Observer) bool {
 	own, _ := apt.InstalledVersion(ctx, o, mainPackage) // the caller has just read it
 	users := runner.Names(slices.Concat(o.Group("postgres"), o.Group(group)))
 	return slices.ContainsFunc(versions.ReadPeers(ctx, o.Controller).Own(), func(a consult.Answer) bool {
-		return a.Unknown == "" && slices.Contains(users, a.Host) && apt.Upstream(a.Facts[mainPackage]) != apt.Upstream(own)
+		return a.Unknown == "" && slices.Contains(users, a.Host) &&
+			versions.Upstream(a.Facts[mainPackage]) != versions.Upstream(own)
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/pgrun/pgrun/roles/internal/footprint"
+	"github.com/pgrun/pgrun/roles/internal/textfiles"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -14,7 +15,7 @@ func (r *Role) Footprints(_ context.Context, o *runner.Observer, _ runner.Claims
 	for _, e := range r.neededExporters(o.View) {
 		list = append(list, footprint.Service(runner.StageSchedule, []string{e.unitName(o.View)}, e.files...))
 	}
-	list = append(list, runner.Footprint{Files: []string{webPath(o.View), TextFilesOf(o.View)}})
+	list = append(list, runner.Footprint{Files: []string{webPath(o.View), textfiles.DirOf(o.View)}})
 	if o.Host.Guest() {
 		return append(list, runner.Footprint{Files: []string{unitDir + nodeExporter + o.Suffix() + ".service"}}), nil
 	}

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -40,7 +40,8 @@ func findNewestKernel(ctx context.Context, o *runner.Observer) string {
 	newest := o.Facts.Kernel
 	names, _ := o.ReadDir(ctx, "/boot") // some hypervisors bring the kernel
 	for _, name := range names {
-		if release, is := strings.CutPrefix(name, "vmlinuz-"); is && apt.Older(parseKernel(newest), parseKernel(release)) {
+		if release, is := strings.CutPrefix(name, "vmlinuz-"); is &&
+			versions.Older(parseKernel(newest), parseKernel(release)) {
 			newest = release
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/roles/service"
+	"github.com/pgrun/pgrun/internal/host/procfs"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -16,7 +16,7 @@ const bindTime = 10 * time.Second
 
 // checkPorts reports the ports of this host's services that another process has taken.
 func checkPorts(ctx context.Context, o *runner.Observer) (string, error) {
-	var listening map[int]service.Socket
+	var listening map[int]procfs.Socket
 	var wrong []string
 	for _, p := range o.Host.Ports() {
 		unit, err := o.Unit(ctx, p.Unit)
@@ -27,7 +27,7 @@ func checkPorts(ctx context.Context, o *runner.Observer) (string, error) {
 			continue
 		}
 		if listening == nil { // reading the kernel's table is slow
-			if listening, err = service.Listening(ctx, o, "tcp"); err != nil {
+			if listening, err = procfs.Listening(ctx, o, "tcp"); err != nil {
 				return "", err
 			}
 		}

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/status/details"
@@ -161,7 +161,7 @@ func (r *Role) statusWithTimer(ctx context.Context, o *runner.Observer) (runner.
 	cause, _, _ := strings.Cut(string(text), "\n")
 	status.AddFindings(runner.Finding{Code: fault.UnattendedRunFailed}.Cure(
 		o.Host.Name+" has failed to configure itself", advice.Say("see /var/log/pgrun.json on that host")).
-		Explain("The host will try again. The error was: %s", config.Printable(cause)))
+		Explain("The host will try again. The error was: %s", quote.Printable(cause)))
 	return status, diskErr
 }
 

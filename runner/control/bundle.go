@@ -8,7 +8,9 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/inputfile"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 	bundlestore "github.com/pgrun/pgrun/internal/packages/bundle/store"
 	"github.com/pgrun/pgrun/internal/run/placement"
@@ -40,14 +42,14 @@ func (f *fleet) bundleSettings(m *member) (settings bundle.Settings, role string
 		}
 	}
 	if settings.Path != "" { // relative to the file that sets it, like !file
-		file := f.inventory.Files.Pos(config.Find(m.host.Section(role), "path")).File
+		file := f.inventory.Files.Pos(yamlnode.Find(m.host.Section(role), "path")).File
 		settings.Path = absoluteDir(filepath.Dir(file), settings.Path)
 	}
 	return settings, role
 }
 
 func absoluteDir(base, dir string) string {
-	dir = config.Absolute(base, dir)
+	dir = inputfile.Absolute(base, dir)
 	if absolute, err := filepath.Abs(dir); err == nil {
 		return absolute
 	}

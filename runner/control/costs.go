@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/change/cost"
 	"github.com/pgrun/pgrun/internal/playbookinfo"
 	"github.com/pgrun/pgrun/internal/run/wire"
@@ -46,7 +46,7 @@ func (r *run) estimateCosts(ctx context.Context, changes clusterChanges) []runne
 		reply, _ := l.call(ctx, r.withClusterState(l.host, request)) // the first play reports a lost host
 		i := slices.Index(links, l)
 		for _, item := range valueOrZero(reply.Done).Costs {
-			item.Host, item.Key, item.Text = l.host, config.Printable(item.Key), config.Printable(item.Text)
+			item.Host, item.Key, item.Text = l.host, quote.Printable(item.Key), quote.Printable(item.Text)
 			if item.Kind == runner.CostRestart && r.isPostponed(playPart{restarts: true}, []string{l.host}) {
 				item.Text += " (postponed)"
 			}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/plan"
+	"github.com/pgrun/pgrun/internal/ansible/tasks/taskload"
 	nodes "github.com/pgrun/pgrun/internal/ansible/value"
 )
 
@@ -19,7 +20,7 @@ func TestAHostCannotForgeADelegation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	play := p.Plays[0].Play.Tasks
+	play := taskload.PlayOf(p.Plays[0].Play.Tasks)
 	root, delegated, other := play.Root.ID, play.Root.Block[0].ID, play.Root.Block[1].ID
 	a := p.assignments[assignmentKey{play, "a"}]
 	for name, d := range map[string]tasks.Delegation{

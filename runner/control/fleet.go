@@ -12,6 +12,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 	"github.com/pgrun/pgrun/internal/run/placement"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
@@ -164,7 +165,7 @@ func (f *fleet) checkSharedCA(as func(runner.Peer) runner.Peer) {
 func (f *fleet) decodeUnused() {
 	for _, vars := range f.inventory.Unused() {
 		for _, entry := range f.registry {
-			if _, section := config.Get(vars, entry.Name); section != nil {
+			if _, section := yamlnode.Get(vars, entry.Name); section != nil {
 				f.decodeSection(entry, section, f.problems)
 			}
 		}
@@ -234,7 +235,7 @@ func (f *fleet) roleView(m *member, role string) *runner.View {
 	report := func(key, message string, warning bool) {
 		path, pos, section := role, m.host.Pos(), m.host.Section(role)
 		if section != nil {
-			pos = f.inventory.Files.Pos(config.Find(section, key))
+			pos = f.inventory.Files.Pos(yamlnode.Find(section, key))
 		}
 		if key == "" && pos.File == "-e" { // the position "-e" would not identify the host
 			pos = m.host.Pos()
@@ -245,7 +246,7 @@ func (f *fleet) roleView(m *member, role string) *runner.View {
 		switch {
 		case warning:
 			m.problems.Warn(pos, path, "%s", message)
-		case key == "" || config.Has(section, key):
+		case key == "" || yamlnode.Has(section, key):
 			m.problems.Add(pos, path, "%s", message)
 		default:
 			m.problems.Missing(pos, path, "%s", message)

@@ -57,7 +57,7 @@ func (r *run) readInstanceLists(ctx context.Context, to inventory.Connection, se
 		return err
 	}
 	defer l.shutdown()
-	lookup := r.options.Inventory.Lookup()
+	lookup := roster.LookupOf(r.options.Inventory.Lookup())
 	wanted := lists.Map(lookup.Gaps(), func(gap roster.Gap) roster.Key { return gap.Key })
 	body, _ := json.Marshal(wanted) // it has only strings
 	reply, err := l.call(ctx, wire.Request{ReadInstances: true, Body: body})
@@ -84,7 +84,7 @@ func (r *run) writeInstanceLists(ctx context.Context, reviews []*review) {
 			if own == nil || !r.plan.keepsRevisions(l.host) {
 				return
 			}
-			copies := r.options.Inventory.Lookup().ListCopies(own.Region, ids)
+			copies := roster.LookupOf(r.options.Inventory.Lookup()).ListCopies(own.Region, ids)
 			if len(copies) == 0 {
 				return
 			}
@@ -103,7 +103,7 @@ func (p *Plan) listWithPartner(cluster string) []runner.Peer {
 
 // findUnknownRegion returns a region in which a cluster or its partner may have hosts that the inventory lacks.
 func (p *Plan) findUnknownRegion(cluster string) (gap roster.Gap, isFound bool) {
-	for _, gap := range p.options.Inventory.Lookup().Gaps() {
+	for _, gap := range roster.LookupOf(p.options.Inventory.Lookup()).Gaps() {
 		remembers := func(peer runner.Peer) bool { return !gap.Copies[peer.Name].Asked.IsZero() }
 		if !slices.ContainsFunc(p.listWithPartner(cluster), remembers) {
 			return gap, true
@@ -119,7 +119,7 @@ const lostRegionAdvice = "run this on a machine that has a cached answer of EC2,
 // remove the members that it lacks, and a failover could not check that they accept no writes.
 func (p *Plan) validateLostRegions() {
 	o := p.options
-	gaps := o.Inventory.Lookup().Gaps()
+	gaps := roster.LookupOf(o.Inventory.Lookup()).Gaps()
 	if len(gaps) == 0 || o.Shows {
 		return
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/spelling"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/guard/partner"
 	"github.com/pgrun/pgrun/internal/run/placement"
@@ -72,11 +73,11 @@ func (f *fleet) reportInvalidPartner(v *runner.View, of map[string]string) {
 			"%s already has the standby cluster %s and can have only one: for more copies, add members "+
 				"to the existing standby cluster",
 			source, f.partners[source])
-	case len(f.inventory.Lookup().Gaps()) > 0: // the source may be in that region; see validateLostRegions
+	case f.inventory.Lookup().HasGaps(): // the source may be in that region; see validateLostRegions
 	default:
 		v.Problem(placement.StandbyKey, "the inventory has no cluster %q%s: use the cluster.name of another cluster, or "+
 			"postgresql://HOST:PORT for a server that pgrun does not manage", source,
-			config.DidYouMean(source, slices.Sorted(maps.Keys(f.clusters))))
+			spelling.DidYouMean(source, slices.Sorted(maps.Keys(f.clusters))))
 	}
 }
 

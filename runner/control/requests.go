@@ -9,7 +9,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -87,7 +87,7 @@ func (p *Plan) addSigner(m *member, role string, full runner.Role) {
 // key.
 func stripControllerKeys(role runner.Role, section *yaml.Node) *yaml.Node {
 	if s, ok := role.(runner.Signer); ok {
-		return config.Without(section, s.Kept()...)
+		return yamlnode.Without(section, s.Kept()...)
 	}
 	return section
 }

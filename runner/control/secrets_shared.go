@@ -7,7 +7,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 	"github.com/pgrun/pgrun/internal/guard/traits"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -92,7 +92,7 @@ func (p *Plan) secretsDiffer(ctx context.Context, a, b *member, role string, sec
 		if secret.Find != nil {
 			return secret.Find(m.host.Section(role))
 		}
-		_, value := config.Get(m.host.Section(role), secret.Key)
+		_, value := yamlnode.Get(m.host.Section(role), secret.Key)
 		return value
 	}
 	one, other := find(a), find(b)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/plan"
+	"github.com/pgrun/pgrun/internal/ansible/tasks/taskload"
 )
 
 // TestSameAsAnsible in the group ansible runs the same assertions under ansible-playbook.
@@ -85,7 +86,7 @@ func TestFetchWritesOnlyInItsDestination(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	play := p.Plays[0].Play.Tasks
+	play := taskload.PlayOf(p.Plays[0].Play.Tasks)
 	s := p.assignments[assignmentKey{play, "a"}].Supplier()
 	for at, allowed := range []string{"out/a/etc/hosts", "hosts", "out/x.log"} {
 		for _, path := range []string{allowed, "site.yml", "out/a/../../site.yml", "out/b/x.log", "out/a/link/site.yml"} {
@@ -135,7 +136,7 @@ func TestFetchTakesItsDestinationOnlyFromDest(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	play := p.Plays[0].Play.Tasks
+	play := taskload.PlayOf(p.Plays[0].Play.Tasks)
 	for name, allowed := range map[string]bool{"included": true, "set": true, "source": false} {
 		q := tasks.Query{Kind: tasks.QueryUpload, Task: play.Root.Block[2].ID, Subjects: []string{l.dir + "/" + name}}
 		if _, err := p.assignments[assignmentKey{play, "a"}].Supplier().Answer(t.Context(), &q); (err == nil) != allowed {

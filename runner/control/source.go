@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/spelling"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/internal/run/placement"
@@ -41,7 +42,7 @@ func (p *Plan) withoutSource(allowed []string) []string {
 	}
 	if !slices.Contains(clusters, p.source) {
 		p.options.Problems.Add(config.Pos{File: "-e"}, "", "the inventory has no cluster %q%s: use the cluster.name of "+
-			"the source", p.source, config.DidYouMean(p.source, clusters))
+			"the source", p.source, spelling.DidYouMean(p.source, clusters))
 		return nil
 	}
 	allowed = slices.DeleteFunc(allowed,

@@ -10,10 +10,10 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/plan"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/taskload"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
@@ -22,14 +22,14 @@ import (
 
 // assignmentKey identifies the tasks of one play on one host.
 type assignmentKey struct {
-	play *taskload.Play
+	play playbooks.Tasks
 	host string
 }
 
 // planTasks finds what each host needs for its tasks.
 func (p *Plan) planTasks(ctx context.Context, plays []PlannedPlay) {
 	o := p.options
-	library := o.Playbook.Library
+	library := taskload.LibraryOf(o.Playbook.Library)
 	if library == nil {
 		return
 	}
@@ -50,7 +50,8 @@ func (p *Plan) planTasks(ctx context.Context, plays []PlannedPlay) {
 			}
 			host := o.Inventory.Host(name)
 			local := o.Inventory.Connection(host, o.Problems).Local
-			p.assignments[assignmentKey{planned.Play.Tasks, name}] = p.planner.Assign(ctx, planned.Play.Tasks, host, local)
+			play := taskload.PlayOf(planned.Play.Tasks)
+			p.assignments[assignmentKey{play, name}] = p.planner.Assign(ctx, play, host, local)
 			if !p.tasked[name] {
 				p.tasked[name], hosts = true, append(hosts, host)
 			}
@@ -259,7 +260,7 @@ func (r *run) handleQuery(l *link, t *taskContext, body []byte) (response, error
 
 // promptOperator shows the prompt of a pause task. As in Ansible, a run without a terminal goes on.
 func (r *run) promptOperator(q *tasks.Query) ([]byte, error) {
-	prompt := fmt.Sprintf("%.2000s", config.Printable(strings.Join(q.Subjects, "")))
+	prompt := fmt.Sprintf("%.2000s", quote.Printable(strings.Join(q.Subjects, "")))
 	var met tasks.Met
 	if r.options.ReadAnswer == nil {
 		r.emitEvent(runner.Event{Event: runner.EventWarning, Why: "pause does not wait without a terminal: " + prompt})

@@ -7,7 +7,6 @@ import (
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/status/layout"
-	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -54,7 +53,7 @@ func (v *view) formatCommand(f *runner.Failure) string {
 	if len(f.Argv) > 0 || f.Code != 0 {
 		text += belowStep + fmt.Sprintf("exit code:  %d\n", f.Code)
 	}
-	if out := modules.LastLines(f.Output, 20); !strings.Contains(f.Error(), strings.TrimSpace(out)) {
+	if out := quote.LastLines(f.Output, 20); !strings.Contains(f.Error(), strings.TrimSpace(out)) {
 		text += belowStep + "output:\n" + v.indentText(out, belowStep+"| ")
 	}
 	return text

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/host/checkmode"
 	"github.com/pgrun/pgrun/internal/run/engine"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -47,7 +48,7 @@ func newSteps(h modules.Host, role string, check bool) *Steps {
 	s.roleEngine = s.engine.For(role, "")
 	s.engine.Host, s.engine.Send = h, s.recordEvent
 	if check {
-		s.engine.Preview = modules.NewPreview(h)
+		s.engine.Preview = checkmode.NewPreview(h)
 	}
 	return s
 }

@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/neterr"
 	"github.com/pgrun/pgrun/internal/base/poll"
+	"github.com/pgrun/pgrun/internal/base/rounds"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/internal/run/engine"
@@ -185,7 +187,7 @@ func (s *session) runAction(ctx context.Context, a wire.Action) wire.Done {
 		if !s.needsMaintenanceLock(a.Role, action, target) {
 			return s.runIfDue(ctx, a, action, target)
 		}
-		modules.EndRound(ctx) // drop cached reads: a service interruption must be based on fresh data
+		rounds.End(ctx) // drop cached reads: a service interruption must be based on fresh data
 		keeper, _ := findRole[runner.TurnKeeper](s)
 		if keeper == nil {
 			return runner.Refusing("%s %s interrupts a service, so it needs the maintenance lock", a.Role, a.Name).
@@ -331,7 +333,7 @@ func (s *session) waitForGate(ctx context.Context, step string, limit time.Durat
 			})
 			return nil
 		}
-		if !modules.HostGone(err) {
+		if !neterr.HostGone(err) {
 			lastAllUp = time.Now()
 		}
 		isOver := errors.Is(wait.Err(), context.DeadlineExceeded)

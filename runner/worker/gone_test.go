@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/neterr"
 	"github.com/pgrun/pgrun/internal/run/wire"
-	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -23,7 +23,7 @@ func TestAHostThatIsGoneIsNotWaitedForLong(t *testing.T) {
 		within time.Duration
 	}{
 		"no route":  {syscall.EHOSTUNREACH, time.Minute + time.Second},
-		"no answer": {&modules.NoAnswerError{Within: 4 * time.Second}, time.Minute + time.Second},
+		"no answer": {&neterr.NoAnswerError{Within: 4 * time.Second}, time.Minute + time.Second},
 		"refused":   {syscall.ECONNREFUSED, 5*time.Minute + time.Second},
 	} {
 		lock := filepath.Join(t.TempDir(), "lock")

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/neterr"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/guard/traits"
 	"github.com/pgrun/pgrun/modules"
@@ -159,7 +160,7 @@ func countLosses(
 	for i := range attempts {
 		group.Go(func() {
 			_, err := r.Get(ctx, modules.Request{URL: "tcp://" + address.String(), Deadline: synTimeout})
-			isLost[i] = modules.HostGone(err)
+			isLost[i] = neterr.HostGone(err)
 		})
 		_ = modules.Pause(ctx, interval) // keeps the attempts in order; once ctx has ended, they fail at once
 	}

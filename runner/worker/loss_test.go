@@ -9,6 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/pgrun/pgrun/internal/base/neterr"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/guard/traits"
 	"github.com/pgrun/pgrun/modules"
@@ -25,7 +26,7 @@ type lossyLink struct {
 func (l *lossyLink) Get(context.Context, modules.Request) (*modules.Response, error) {
 	switch l.pattern[int(l.attempts.Add(1)-1)%len(l.pattern)] {
 	case 'x':
-		return nil, &modules.NoAnswerError{}
+		return nil, &neterr.NoAnswerError{}
 	case 'r':
 		return nil, syscall.ECONNREFUSED
 	}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/internal/base/rounds"
 )
 
 // maxRoundIdle is how long a round waits for the next request. It may hold a connection to PostgreSQL.
@@ -20,21 +20,21 @@ type sharedRound struct {
 // begin returns the context for a request, and the function to call after the request.
 func (r *sharedRound) begin(ctx context.Context, quiet bool) (context.Context, func()) {
 	if quiet && r.last != nil && r.idle.Stop() {
-		ctx = modules.ContinueRound(ctx, r.last)
+		ctx = rounds.Continue(ctx, r.last)
 	} else {
 		r.end()
-		ctx = modules.WithRound(ctx)
+		ctx = rounds.Start(ctx)
 	}
 	if !quiet {
-		return ctx, func() { modules.EndRound(ctx) }
+		return ctx, func() { rounds.End(ctx) }
 	}
-	return ctx, func() { r.last, r.idle = ctx, time.AfterFunc(maxRoundIdle, func() { modules.EndRound(ctx) }) }
+	return ctx, func() { r.last, r.idle = ctx, time.AfterFunc(maxRoundIdle, func() { rounds.End(ctx) }) }
 }
 
 func (r *sharedRound) end() {
 	if r.last != nil {
 		r.idle.Stop()
-		modules.EndRound(r.last)
+		rounds.End(r.last)
 		r.last = nil
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/internal/base/rounds"
 )
 
 func TestOnlyQuietRequestsShareConnections(t *testing.T) {
@@ -17,7 +17,7 @@ func TestOnlyQuietRequestsShareConnections(t *testing.T) {
 			t.Helper()
 			ctx, done := round.begin(t.Context(), quiet)
 			defer done()
-			modules.Keep(ctx, "psql", func() (bool, func()) {
+			rounds.Keep(ctx, "psql", func() (bool, func()) {
 				opened++
 				return true, func() { closed <- struct{}{} }
 			})

@@ -17,6 +17,7 @@ import (
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/guard/traits"
+	"github.com/pgrun/pgrun/internal/host/checkmode"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/internal/pg/walindex"
 	"github.com/pgrun/pgrun/internal/run/engine"
@@ -209,7 +210,7 @@ func (s *session) applySetup(ctx context.Context, setup *wire.Setup) error {
 	}
 	s.bundle = s.newBundleClient()
 	if setup.Check {
-		s.engine.Preview = modules.NewPreview(s.worker.Host)
+		s.engine.Preview = checkmode.NewPreview(s.worker.Host)
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/neterr"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/modules"
@@ -43,7 +44,7 @@ func (s *session) findSilentPeers(ctx context.Context) []runner.Peer {
 	group.Wait()
 	var silent []runner.Peer
 	for i, p := range lost {
-		if len(errs[i]) > 0 && !slices.ContainsFunc(errs[i], func(err error) bool { return !modules.HostGone(err) }) {
+		if len(errs[i]) > 0 && !slices.ContainsFunc(errs[i], func(err error) bool { return !neterr.HostGone(err) }) {
 			silent = append(silent, p)
 		}
 	}
@@ -88,7 +89,7 @@ func (r impatientReader) Get(ctx context.Context, request modules.Request) (*mod
 	if u, _ := url.Parse(request.URL); u != nil {
 		for _, p := range r.silent {
 			if p.Address.Unmap().String() == u.Hostname() {
-				return nil, fmt.Errorf("%s: %w", p.Name, &modules.NoAnswerError{Within: silenceTimeout})
+				return nil, fmt.Errorf("%s: %w", p.Name, &neterr.NoAnswerError{Within: silenceTimeout})
 			}
 		}
 	}

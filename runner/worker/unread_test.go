@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/neterr"
 	"github.com/pgrun/pgrun/internal/status/observed"
 	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/modules"
@@ -72,7 +73,7 @@ func TestWhatWasNotReadIsUnknown(t *testing.T) {
 		"a refused connection":               {"get", dial("tcp", syscall.ECONNREFUSED), false, false},
 		"a firewall":                         {"get", dial("tcp", syscall.EACCES), false, false},
 		"a full backlog":                     {"get", dial("unix", syscall.EAGAIN), true, false},
-		"no response":                        {"get", &modules.NoAnswerError{}, true, false},
+		"no response":                        {"get", &neterr.NoAnswerError{}, true, false},
 		"a file that is missing":             {"file", failOpen(syscall.ENOENT), false, false},
 		"files that the service cannot read": {"query", denied, true, false},
 		"a file that root may not read":      {"file", failOpen(syscall.EACCES), true, false},

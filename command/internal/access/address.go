@@ -10,7 +10,9 @@ import (
 
 	"github.com/pgrun/pgrun/command/internal/connstring"
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/inputfile"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/roles/pgbouncer"
 	"github.com/pgrun/pgrun/roles/pki"
@@ -228,12 +230,12 @@ func (c Cluster) caFile() string {
 		return ""
 	}
 	for _, h := range c.inv.Hosts {
-		_, source := config.Get(h.Section(pki.Name), "ca_certificate")
+		_, source := yamlnode.Get(h.Section(pki.Name), "ca_certificate")
 		if source == nil || source.ShortTag() != "!file" {
 			continue
 		}
-		path := config.Absolute(filepath.Dir(c.inv.Files.Pos(source).File), source.Value)
-		text, err := config.ReadFile(path)
+		path := inputfile.Absolute(filepath.Dir(c.inv.Files.Pos(source).File), source.Value)
+		text, err := inputfile.ReadText(path)
 		if err != nil {
 			continue
 		}

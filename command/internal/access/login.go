@@ -13,7 +13,11 @@ import (
 
 	"github.com/pgrun/pgrun/command/internal/connstring"
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/inputfile"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/spelling"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -125,7 +129,7 @@ func (c Cluster) ChooseLogin(role, database string) (login runner.Login, notes [
 	case login.Role == "":
 		return login, nil, errors.New("postgres.roles has no role that can log in with a password or owns a database: " +
 			"name one with --role")
-	case login.Role == postgres.Superuser:
+	case login.Role == pgusers.Superuser:
 		database = cmp.Or(database, "postgres")
 		notes = append(notes, "The role postgres can log in over the network only if a rule in postgres.hba names it. "+
 			"On a database host, `sudo -u postgres psql` needs no rule.")
@@ -134,7 +138,7 @@ func (c Cluster) ChooseLogin(role, database string) (login runner.Login, notes [
 			"add a role with a password and `member_of: [%[1]s]`, or name another with --role", role)
 	case listed.Name == "":
 		notes = append(notes, fmt.Sprintf("postgres.roles does not have the role %s%s.", login.Role,
-			config.DidYouMean(login.Role, o.listLogins())))
+			spelling.DidYouMean(login.Role, o.listLogins())))
 	}
 	known := o.DatabaseNames()
 	switch database = cmp.Or(database, o.findDatabase(login.Role)); {
@@ -142,7 +146,7 @@ func (c Cluster) ChooseLogin(role, database string) (login runner.Login, notes [
 		notes = append(notes, "The inventory gives this role no database; --database names one, such as "+known[0]+".")
 	case !slices.Contains(append(known, "postgres", ""), database):
 		notes = append(notes, fmt.Sprintf("postgres.databases does not have the database %s%s.", database,
-			config.DidYouMean(database, known)))
+			spelling.DidYouMean(database, known)))
 	}
 	login.Database = cmp.Or(database, login.Database, "postgres")
 	return login, notes, nil
@@ -153,7 +157,7 @@ func (c Cluster) IsRejectedByPooler(r Request) bool {
 	pooler, _ := c.findPooler(r.IsReplica)
 	role := c.readObjects().findRole(r.Role)
 	return pooler != nil &&
-		(r.Role == postgres.Superuser || r.Database == "postgres" || role.Superuser || role.Replication)
+		(r.Role == pgusers.Superuser || r.Database == "postgres" || role.Superuser || role.Replication)
 }
 
 func (c Cluster) findPasswordNode(role string) (password *yaml.Node) {
@@ -161,12 +165,12 @@ func (c Cluster) findPasswordNode(role string) (password *yaml.Node) {
 	if member == nil {
 		return nil
 	}
-	if role == postgres.Superuser {
-		_, password = config.Get(member.Section("patroni"), "superuser_password")
-	} else if _, roles := config.Get(member.Section(postgres.Name), "roles"); roles != nil {
+	if role == pgusers.Superuser {
+		_, password = yamlnode.Get(member.Section("patroni"), "superuser_password")
+	} else if _, roles := yamlnode.Get(member.Section(postgres.Name), "roles"); roles != nil {
 		for _, entry := range roles.Content {
-			if _, name := config.Get(entry, "name"); name != nil && name.Value == role {
-				_, password = config.Get(entry, "password")
+			if _, name := yamlnode.Get(entry, "name"); name != nil && name.Value == role {
+				_, password = yamlnode.Get(entry, "password")
 			}
 		}
 	}
@@ -183,7 +187,7 @@ func (c Cluster) LocatePassword(role string) connstring.Password {
 	p := connstring.Password{Source: strings.TrimPrefix(node.ShortTag(), "!"), Name: fmt.Sprint(at.File, ":", at.Line)}
 	switch p.Source {
 	case "file":
-		p.Name = config.Absolute(filepath.Dir(at.File), node.Value)
+		p.Name = inputfile.Absolute(filepath.Dir(at.File), node.Value)
 	case "env", "ssm", "secretsmanager":
 		p.Name = cmp.Or(node.Value, p.Name)
 	case "vault", "command":
@@ -195,7 +199,7 @@ func (c Cluster) LocatePassword(role string) connstring.Password {
 
 // ReadSuperuserPassword returns patroni.superuser_password, which no runner.Login has.
 func (c Cluster) ReadSuperuserPassword(ctx context.Context) (config.Secret, error) {
-	node := c.findPasswordNode(postgres.Superuser)
+	node := c.findPasswordNode(pgusers.Superuser)
 	if node == nil {
 		return config.Secret{}, nil
 	}

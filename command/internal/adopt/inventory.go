@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 	"github.com/pgrun/pgrun/inventory"
 )
 
@@ -94,7 +95,7 @@ func parseHosts(text []byte) []*inventory.Host {
 // RefuseAsHost returns an error if the source is among the hosts of an inventory.
 func (s *Source) RefuseAsHost(text []byte) error {
 	for _, h := range parseHosts(text) {
-		_, given := config.Get(h.Vars, "ansible_host")
+		_, given := yamlnode.Get(h.Vars, "ansible_host")
 		if given != nil && slices.ContainsFunc(s.addresses, func(a netip.Addr) bool { return a.String() == given.Value }) {
 			return fmt.Errorf("%s (%s) is the source, and pgrun takes over no server in place: give other hosts, to which "+
 				"an adoption (docs/adoption.md) or an import (docs/import.md) copies the data", h.Name, given.Value)
@@ -138,7 +139,7 @@ func encodeYAML[T any](comment string, described T) ([]string, error) {
 // !unsafe.
 func formatNode(n *yaml.Node) {
 	// Names must never be evaluated as templates: any user who can create a database on the source can choose one.
-	if config.IsTemplate(n) {
+	if yamlnode.IsTemplate(n) {
 		n.Tag, n.Style = "!unsafe", yaml.DoubleQuotedStyle
 	}
 	for _, child := range n.Content {

@@ -8,8 +8,8 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/roles/pgbouncer"
-	"github.com/pgrun/pgrun/roles/postgres"
 )
 
 // role is a role of the source, as written to the inventory. It omits valid_until and settings, so that
@@ -52,7 +52,7 @@ type slot struct {
 }
 
 func ownRoles() []string {
-	return []string{postgres.Replicator, postgres.RewindUser, postgres.Probe, postgres.Monitor, pgbouncer.Name}
+	return []string{pgusers.Replicator, pgusers.RewindUser, pgusers.Probe, pgusers.Monitor, pgbouncer.Name}
 }
 
 // loginRoles returns the roles that applications can log in as.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/redact"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
 	"github.com/pgrun/pgrun/internal/pg/pgclient"
@@ -84,7 +85,7 @@ var (
 // shouldCopy reports whether to copy the setting into the new inventory. It excludes string values that may be secrets
 // or paths.
 func (s setting) shouldCopy() bool {
-	public := postgres.Shown(s.Name, s.Type) || booleans.MatchString(s.Value)
+	public := redact.IsSettingPublic(s.Name, s.Type) || booleans.MatchString(s.Value)
 	return alwaysCopied.MatchString(s.Name) ||
 		!s.isForeign && portable.MatchString(s.Category) && !local.MatchString(s.Name) && public
 }

@@ -15,16 +15,16 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
+	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/internal/pg/pgclient"
 	"github.com/pgrun/pgrun/internal/pg/pguri"
-	"github.com/pgrun/pgrun/roles/cluster"
-	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 )
 
 const (
 	sessionTimeout = 30 * time.Second // for each session
 	defaultVersion = 17               // for a source whose own is too old
-	superuser      = postgres.Superuser
+	superuser      = pgusers.Superuser
 )
 
 // ErrUnread is wrapped by the errors for a source that could not be read. Any other error means that the source was
@@ -129,13 +129,13 @@ func (s *Source) chooseMethod(login pgclient.Login, target int) error {
 	major := s.majorVersion()
 	s.target = cmp.Or(target, major)
 	switch {
-	case major < oldestImported || major > cluster.NewestPostgres:
+	case major < oldestImported || major > versions.NewestPostgres:
 		return fmt.Errorf("%s runs PostgreSQL %d, but pgrun can only adopt or import %d to %d: dump it, and restore it "+
-			"into a new cluster", login.Host, major, oldestImported, cluster.NewestPostgres)
+			"into a new cluster", login.Host, major, oldestImported, versions.NewestPostgres)
 	case s.target < major:
 		return fmt.Errorf("%s runs PostgreSQL %d, which cannot be imported into %d: leave --postgres-version out",
 			login.Host, major, target)
-	case major < cluster.OldestPostgres:
+	case major < versions.OldestPostgres:
 		s.target = cmp.Or(target, defaultVersion)
 		s.whyImport = fmt.Sprintf("a standby would need its version, %d, which is too old for pgrun", major)
 	case s.target != major:

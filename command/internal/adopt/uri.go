@@ -18,12 +18,11 @@ import (
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/pg/pgclient"
 	"github.com/pgrun/pgrun/internal/pg/pguri"
-	"github.com/pgrun/pgrun/roles/cluster"
 )
 
 // Address holds the location of the source and the credentials for it.
 type Address struct {
-	source cluster.Source
+	source pguri.Source
 	login  pgclient.Login // without the host
 	caPath string         // value of sslrootcert
 
@@ -46,7 +45,7 @@ func Parse(uri string) (Address, error) {
 		return Address{}, err
 	}
 	a := Address{isBindingImplied: security.IsBindingImplied}
-	if a.source, err = cluster.ParseSource("postgresql://" + parts[3]); err != nil {
+	if a.source, err = pguri.ParseSource("postgresql://" + parts[3]); err != nil {
 		return Address{}, err
 	}
 	a.login = pgclient.Login{

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/inputfile"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
@@ -43,7 +43,7 @@ func Load() Config {
 				path)
 			continue
 		}
-		text, err := config.ReadFile(path)
+		text, err := inputfile.ReadText(path)
 		if err != nil {
 			c.addWarning("%s is ignored: %v", path, err)
 			continue
@@ -142,7 +142,7 @@ func expandPath(dir, path string) string {
 	if path == "" {
 		return ""
 	}
-	return config.Absolute(dir, variable.ReplaceAllStringFunc(path, func(written string) string {
+	return inputfile.Absolute(dir, variable.ReplaceAllStringFunc(path, func(written string) string {
 		return cmp.Or(os.Getenv(strings.Trim(written, "${}")), written)
 	}))
 }

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/status/audit"
 )
 
@@ -22,7 +22,7 @@ func WriteText(w io.Writer, reports []Report, verbose bool) error {
 	if slices.ContainsFunc(reports, func(r Report) bool { return len(r.List(audit.Open)) > 0 }) {
 		parts = append(parts, howToClose)
 	}
-	_, err := io.WriteString(w, config.Printable(strings.Join(parts, "\n")))
+	_, err := io.WriteString(w, quote.Printable(strings.Join(parts, "\n")))
 	return err
 }
 

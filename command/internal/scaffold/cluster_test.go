@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 	"github.com/pgrun/pgrun/inventory"
 )
 
@@ -44,10 +45,10 @@ func TestNewClusterHasTheUsersValues(t *testing.T) {
 				t.Fatalf("%d hosts: %v", len(hosts), err)
 			}
 			for i, h := range hosts {
-				_, address := config.Get(h.Vars, "ansible_host")
-				_, user := config.Get(h.Vars, "ansible_user")
-				_, cluster := config.Get(h.Section("cluster"), "name")
-				_, networks := config.Get(h.Section("cluster"), "networks")
+				_, address := yamlnode.Get(h.Vars, "ansible_host")
+				_, user := yamlnode.Get(h.Vars, "ansible_user")
+				_, cluster := yamlnode.Get(h.Section("cluster"), "name")
+				_, networks := yamlnode.Get(h.Section("cluster"), "networks")
 				got := fmt.Sprintf("%s=%s %s %s %s", h.Name, address.Value, user.Value, cluster.Value, networks.Content[1].Value)
 				if want := entries[i] + " me orders fd00::/8"; got != want || !slices.Equal(h.Groups, example.groups[i]) {
 					t.Errorf("got %s %v, want %s %v", got, h.Groups, want, example.groups[i])

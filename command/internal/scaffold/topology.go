@@ -9,6 +9,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
 )
@@ -40,8 +41,8 @@ func openTopology(name string) (*topology, error) {
 	t := &topology{name: name, text: string(text)}
 	problems := &config.Problems{}
 	for _, h := range inventory.Parse(name+".yml", text, problems).Hosts {
-		_, address := config.Get(h.Vars, "ansible_host")
-		_, cluster := config.Get(h.Section("cluster"), "name")
+		_, address := yamlnode.Get(h.Vars, "ansible_host")
+		_, cluster := yamlnode.Get(h.Section("cluster"), "name")
 		t.cluster = cluster.Value
 		t.hosts = append(t.hosts, newHost{h.Name, netip.MustParseAddr(address.Value)})
 		t.groups = append(t.groups, h.Groups)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/duration"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 // The strings that config.Decode accepts for other types. The patterns may accept more, but never less.
@@ -143,7 +144,7 @@ func (d *describer) addKeys(mapping *node, v reflect.Value, path string, hasDefa
 		case !field.IsExported() || name == "-":
 		case !strings.Contains(options, "inline"):
 			name = cmp.Or(name, strings.ToLower(field.Name))
-			mapping.Properties[name] = d.describeKey(field, value, config.JoinPath(path, name), hasDefaults)
+			mapping.Properties[name] = d.describeKey(field, value, yamlnode.JoinPath(path, name), hasDefaults)
 		case field.Type.Kind() == reflect.Struct:
 			d.addKeys(mapping, value, path, hasDefaults)
 		case field.Type.Kind() == reflect.Map:

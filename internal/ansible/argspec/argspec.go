@@ -9,11 +9,11 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/spelling"
 )
 
 // Fault is a value that its option does not allow. The message never has the value, which may be a secret.
@@ -77,7 +77,7 @@ func (c *checker) checkMapping(prefix string, spec, mapping *yaml.Node) {
 	names := Names(options)
 	for key := range value.Pairs(mapping) {
 		if !slices.Contains(names, key.Value) {
-			c.addFault(key, prefix+key.Value+" is not an option"+config.DidYouMean(key.Value, names))
+			c.addFault(key, prefix+key.Value+" is not an option"+spelling.DidYouMean(key.Value, names))
 		}
 	}
 	defer func(outer bool) { c.partial = outer }(c.partial)

@@ -5,9 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/ansible/value"
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/spelling"
 )
 
 const (
@@ -41,7 +42,8 @@ func (l *library) find(what, name string) builtin {
 	}
 	b, has := (*l)[what][shortName(name)]
 	if !has {
-		failWith("pgrun has no %s %q%s", what, name, config.DidYouMean(shortName(name), slices.Sorted(maps.Keys((*l)[what]))))
+		failWith("pgrun has no %s %q%s", what, name,
+			spelling.DidYouMean(shortName(name), slices.Sorted(maps.Keys((*l)[what]))))
 	}
 	return b
 }
@@ -105,7 +107,7 @@ func (c *call) bindArgs(names []string) {
 	for key, v := range value.Pairs(c.options) {
 		at := slices.Index(names, key.Value)
 		if at < 0 {
-			failWith("%s has no argument %q in pgrun%s", c.name, key.Value, config.DidYouMean(key.Value, names))
+			failWith("%s has no argument %q in pgrun%s", c.name, key.Value, spelling.DidYouMean(key.Value, names))
 		}
 		c.args[at] = v
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nikolalohinski/gonja/v2/tokens"
 
-	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/spelling"
 )
 
 func (p *parser) parseTemplate() *node {
@@ -65,7 +65,7 @@ func (p *parser) parseStatement() *node {
 	name := p.parseName()
 	if all[name] == nil {
 		failWith("the tag %q is out of place, or pgrun does not support it%s", name,
-			config.DidYouMean(name, slices.Sorted(maps.Keys(all))))
+			spelling.DidYouMean(name, slices.Sorted(maps.Keys(all))))
 	}
 	return all[name](p)
 }

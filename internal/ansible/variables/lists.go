@@ -10,10 +10,10 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/shellwords"
 )
 
 // sequenceShortcut matches START-END/STRIDE:FORMAT, of which only END is required.
@@ -48,7 +48,7 @@ func parseSequence(term string) (*yaml.Node, error) {
 		}
 		return options, nil
 	}
-	words, _ := config.Words(term) // with an open quote, the end is reported as missing
+	words, _ := shellwords.Split(term) // with an open quote, the end is reported as missing
 	for _, word := range words {
 		name, text, _ := strings.Cut(word, "=")
 		if !slices.Contains(names, name) {

@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/redact"
 )
 
 // maxDepth limits recursion among templates: variables that refer to each other, and template files that render
@@ -263,7 +264,7 @@ func (s *Scope) cacheResult(n *yaml.Node, result rendered) {
 
 // Derive implements jinja.Deriver.
 func (s *Scope) Derive(from, made string) {
-	if s.Derived != nil && len(made) >= config.Shortest {
+	if s.Derived != nil && len(made) >= redact.MinSecret {
 		s.Derived(from, made)
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/inputfile"
 )
 
 // firstRealYear is later than the time that reproducible archives and images give all their files.
@@ -37,7 +37,7 @@ func (c *Checkout) FindCommitTime(paths ...string) int64 {
 
 // FindModificationTime returns when a file was last written, or 0.
 func (c *Checkout) FindModificationTime(file string) int64 {
-	if info, _ := os.Stat(config.Absolute(c.directory, file)); info != nil && info.ModTime().Year() >= firstRealYear {
+	if info, _ := os.Stat(inputfile.Absolute(c.directory, file)); info != nil && info.ModTime().Year() >= firstRealYear {
 		return info.ModTime().Unix()
 	}
 	return 0

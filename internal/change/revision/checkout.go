@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/inputfile"
 )
 
 // Checkout tells the age of an inventory's files. Without git, or where git fails, it goes by the files' times.
@@ -97,7 +97,7 @@ func (c *Checkout) isCommitted(files []string) bool {
 // followLinks returns the files that have the content. To git, a link does not change when its target does.
 func (c *Checkout) followLinks(files []string) (targets []string) {
 	for _, file := range files {
-		target, _ := filepath.EvalSymlinks(config.Absolute(c.directory, file)) // a missing file keeps its name
+		target, _ := filepath.EvalSymlinks(inputfile.Absolute(c.directory, file)) // a missing file keeps its name
 		targets = append(targets, cmp.Or(target, file))
 	}
 	return targets
@@ -125,7 +125,7 @@ func (c *Checkout) proveOlder(file string, applied time.Time, value Commit) stri
 	}
 	switch {
 	case last.Hash == "":
-		if _, err := os.Lstat(config.Absolute(c.directory, file)); errors.Is(err, fs.ErrNotExist) {
+		if _, err := os.Lstat(inputfile.Absolute(c.directory, file)); errors.Is(err, fs.ErrNotExist) {
 			if head := c.findLastCommit(); head.Hash != "" && head.Time.Before(value.Time) {
 				return file + " is in no commit of this checkout"
 			}
@@ -140,7 +140,7 @@ func (c *Checkout) proveOlder(file string, applied time.Time, value Commit) stri
 }
 
 func (c *Checkout) proveOlderByTime(file string, limit time.Time) string {
-	path, fact := config.Absolute(c.directory, file), file+" was last modified at "
+	path, fact := inputfile.Absolute(c.directory, file), file+" was last modified at "
 	info, err := os.Stat(path)
 	for ; errors.Is(err, fs.ErrNotExist); info, err = os.Stat(path) { // a deletion changes the directory
 		path, fact = filepath.Dir(path), file+" has been missing since "

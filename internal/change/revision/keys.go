@@ -10,8 +10,10 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/inputfile"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 // extraVars is the file name of the values that -e gives.
@@ -99,7 +101,7 @@ func (inv Inventory) addLeaves(k Keys, key string, p nodePair, l leaf) {
 	inv.noteTemplate(p.written, &l)
 	names := listEntryNames(p.resolved)
 	switch {
-	case config.IsNull(p.resolved):
+	case yamlnode.IsNull(p.resolved):
 	case p.resolved.Kind == yaml.MappingNode:
 		for i := 0; i+1 < len(p.resolved.Content); i += 2 {
 			inv.addLeaves(k, key+"."+p.resolved.Content[i].Value, p.child(i+1), l)
@@ -122,7 +124,7 @@ func listEntryNames(list *yaml.Node) (names []string) {
 		return nil
 	}
 	for _, entry := range list.Content {
-		_, name := config.Get(entry, "name")
+		_, name := yamlnode.Get(entry, "name")
 		if name == nil || name.Value == "" || slices.Contains(names, name.Value) {
 			return nil
 		}
@@ -167,12 +169,12 @@ func (inv Inventory) formatScalar(p nodePair, l *leaf, isItem bool) string {
 	switch {
 	case p.written.ShortTag() == "!file":
 		dir := filepath.Dir(inv.Files.Pos(p.written).File)
-		if path := inv.relative(config.Absolute(dir, p.written.Value)); isItem {
+		if path := inv.relative(inputfile.Absolute(dir, p.written.Value)); isItem {
 			l.others = append(slices.Clip(l.others), path)
 		} else {
 			l.include = path
 		}
-	case isSource && !config.IsVault(p.written):
+	case isSource && !yamlnode.IsVault(p.written):
 		l.isExternal = true
 	}
 	l.isUnread = l.isUnread || config.IsSource(p.resolved)

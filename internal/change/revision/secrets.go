@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/redact"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
@@ -39,7 +39,7 @@ func (d *Digests) compute(salt, key, text string) string {
 var (
 	// quantity matches a switch, or a short number with or without a unit.
 	quantity = regexp.MustCompile(`^(?i:true|false|on|off|yes|no|-?\d{1,6}(?:\.\d+)? ?(?:[kmgt]i?b|[um]?s|min|[bmhd])?)$`)
-	// secretName matches what config.SoundsSecret does not: keys, and commands, which often include a login.
+	// secretName matches what redact.SoundsSecret does not: keys, and commands, which often include a login.
 	secretName = regexp.MustCompile(`(?i)(?:keys?|salt|pepper|command|conninfo|dsn|licen[cs]e|authorization)$|webhook`)
 	// customSetting matches a setting of an extension or an application, which may hold anything.
 	customSetting  = regexp.MustCompile(`\.(?:parameters|settings|settings_in\.[^.]+)\.(\w+)\.\w+`)
@@ -52,7 +52,7 @@ var (
 // still sees that the key has changed.
 func mayHoldSecret(key, text string) bool {
 	name := key[strings.LastIndex(key, ".")+1:]
-	if config.SoundsSecret(name) {
+	if redact.SoundsSecret(name) {
 		return text != "true" && text != "false"
 	}
 	if quantity.MatchString(text) {
@@ -62,12 +62,12 @@ func mayHoldSecret(key, text string) bool {
 		return true
 	}
 	return secretName.MatchString(name) || token.MatchString(text) ||
-		config.HideByKey(text, "", func(string) bool { return false }) != text
+		redact.HideByKey(text, "", func(string) bool { return false }) != text
 }
 
 func containsSecret(text string, secrets []string) bool {
 	return slices.ContainsFunc(secrets, func(secret string) bool {
-		return text == secret || len(secret) >= config.Shortest && strings.Contains(text, secret)
+		return text == secret || len(secret) >= redact.MinSecret && strings.Contains(text, secret)
 	})
 }
 

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -69,7 +69,7 @@ func newRefusal(name string, found []string) error {
 	if len(found) == 0 {
 		return nil
 	}
-	what := config.Printable(strings.Join(slices.Compact(slices.Sorted(slices.Values(found))), ", "))
+	what := quote.Printable(strings.Join(slices.Compact(slices.Sorted(slices.Values(found))), ", "))
 	return runner.Refusing("%s is not pgrun's host", name).
 		Because("it has what pgrun did not set up, and does not take over in place (%s)", what).
 		Next(Advice).Next("or correct the host's address in the inventory (docs/troubleshooting.md#foreign-host)")

@@ -4,8 +4,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/internal/base/regexp"
-	"github.com/pgrun/pgrun/modules"
 )
 
 type operation int
@@ -67,7 +67,7 @@ func parseAssignments(text string) (settings []setting) {
 func parseSysctl(text string) []setting {
 	settings := parseAssignments(text)
 	for i, s := range settings {
-		below := strings.TrimPrefix(modules.SysctlPath(strings.TrimPrefix(s.key, "-")), "/proc/sys/")
+		below := strings.TrimPrefix(linux.SysctlPath(strings.TrimPrefix(s.key, "-")), "/proc/sys/")
 		settings[i].key = strings.NewReplacer("/", ".", ".", "/").Replace(below)
 	}
 	return settings

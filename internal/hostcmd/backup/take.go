@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/internal/hostcmd/psql"
+	"github.com/pgrun/pgrun/internal/pg/pgoptions"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -67,7 +68,7 @@ func (h host) isLeader(ctx context.Context, before ...string) bool {
 	server := psql.Server{Program: "psql", Socket: h.Socket, Port: strconv.Itoa(h.Port)}
 	major := inert.ServerMajor(os.ReadFile, server.Socket, server.Port)
 	// a restore test's own options take precedence
-	h.env = append([]string{"PGOPTIONS=" + modules.SuperuserSessionOptions(major)}, h.env...)
+	h.env = append([]string{"PGOPTIONS=" + pgoptions.ForSuperuser(major)}, h.env...)
 	answer, _ := h.captureOutput(ctx, append(before, server.Argv("postgres", "-c", inRecovery)...)...)
 	return answer == "f\n"
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/internal/hostcmd/psql"
 	"github.com/pgrun/pgrun/internal/hostcmd/reindex"
-	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/internal/pg/pgoptions"
 )
 
 // Report is the result of a restore test.
@@ -86,7 +86,7 @@ func (r rowCounts) sum() (sum int64) {
 func sessionEnv(major int) []string {
 	// Event triggers may need libraries that this host lacks, such as pgaudit. Before 17, session_replication_role
 	// disables them.
-	options := modules.SuperuserSessionOptions(major, "ignore_checksum_failure=off", "zero_damaged_pages=off",
+	options := pgoptions.ForSuperuser(major, "ignore_checksum_failure=off", "zero_damaged_pages=off",
 		"lc_messages=C", "session_preload_libraries=", "session_replication_role=replica", "lock_timeout=0")
 	// Disable encoding conversion: names are read from psql and passed back to it, and a conversion could turn a character
 	// into a backslash.

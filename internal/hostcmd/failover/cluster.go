@@ -13,7 +13,7 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/failover/rules"
 	"github.com/pgrun/pgrun/internal/pg/dcsvalue"
 	"github.com/pgrun/pgrun/internal/pg/wal"
-	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/runner"
 )
 

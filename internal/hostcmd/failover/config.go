@@ -9,9 +9,10 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/pg/pgclient"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/pg/pgclient"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 )
 
 // configPath is the configuration of Patroni. The commands use its addresses and credentials, so they have no file of

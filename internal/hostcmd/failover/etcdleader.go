@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/atomicfile"
 	"github.com/pgrun/pgrun/internal/hostcmd/failover/rules"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 )
 
 // A leader that wakes from a freeze may find the leader key missing, and its Patroni then takes the key from its stale

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/failover/rules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 )
 
 const (

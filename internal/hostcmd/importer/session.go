@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/poll"
 	"github.com/pgrun/pgrun/internal/base/quote"
+	"github.com/pgrun/pgrun/internal/pg/pgoptions"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -39,7 +40,7 @@ type session struct {
 
 // remoteOptions need no superuser, and every version has them. Without row_security, a policy would hide rows in
 // silence.
-const remoteOptions = "-c " + modules.SafeSearchPath + " -c role=none -c default_transaction_read_only=off " +
+const remoteOptions = "-c " + pgoptions.SafeSearchPath + " -c role=none -c default_transaction_read_only=off " +
 	"-c statement_timeout=0 -c lock_timeout=0 -c idle_in_transaction_session_timeout=0 -c row_security=off " +
 	"-c standard_conforming_strings=on"
 
@@ -93,7 +94,7 @@ func (t *task) preferPrimary(ctx context.Context) {
 
 func (t *task) describeLocal(database string) *session {
 	// No trigger may fire on the copy, and no log may get a password.
-	options := modules.SuperuserSessionOptions(t.Major, "session_replication_role=replica", "log_statement=none",
+	options := pgoptions.ForSuperuser(t.Major, "session_replication_role=replica", "log_statement=none",
 		"log_min_error_statement=panic", "log_min_duration_statement=-1", "pg_stat_statements.track_utility=off",
 		"pgaudit.log=none")
 	return &session{name: "the new cluster", server: t.Local, database: database, options: options,

@@ -8,7 +8,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
-	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/internal/pg/pgoptions"
 )
 
 // Argv returns a psql that prints bare rows. It reads no psqlrc, and never prompts for a password.
@@ -28,6 +28,6 @@ func (s Server) Argv(database string, args ...string) []string {
 func (s Server) Command(ctx context.Context, database string, settings []string, args ...string) *exec.Cmd {
 	c := exec.CommandContext(ctx, s.Program, s.Argv(database, args...)[1:]...)
 	major := inert.ServerMajor(os.ReadFile, s.Socket, s.Port)
-	c.Env = append(os.Environ(), "PGOPTIONS="+modules.SuperuserSessionOptions(major, settings...))
+	c.Env = append(os.Environ(), "PGOPTIONS="+pgoptions.ForSuperuser(major, settings...))
 	return c
 }

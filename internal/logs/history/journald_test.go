@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/host/readonly"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -23,7 +24,7 @@ func (j *journal) Query(_ context.Context, c modules.Command) (*modules.Result, 
 	j.argv = c.Argv
 	newest := slices.Clone(j.lines)
 	slices.Reverse(newest)
-	return &modules.Result{Stdout: []byte(strings.Join(newest, "\n"))}, modules.ReadOnly(c)
+	return &modules.Result{Stdout: []byte(strings.Join(newest, "\n"))}, readonly.CheckCommand(c)
 }
 
 func TestBootsKnowTheirShutdown(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 
 	udiff "github.com/aymanbagabas/go-udiff"
 
-	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/redact"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/modules"
@@ -47,7 +47,7 @@ func (e *Engine) maskBothSides(before, after string) (string, string) {
 		old = hideSimilarLines(old, kept, starts, !isWrittenByPgrun(before))
 	}
 	if old != "" {
-		old = config.HideByKey(old, anotherValue, func(line string) bool {
+		old = redact.HideByKey(old, anotherValue, func(line string) bool {
 			return kept[line] || strings.Contains(line, anotherValue)
 		})
 	}

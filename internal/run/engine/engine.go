@@ -8,8 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/redact"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/host/checkmode"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/modules"
@@ -24,9 +25,9 @@ const LookLimit = time.Minute
 type Engine struct {
 	Host modules.Host
 	// Preview overlays the machine with the changes that check mode did not apply. It is nil outside check mode.
-	Preview *modules.Preview
+	Preview *checkmode.Preview
 	// Mask holds the secret values that no event may show.
-	Mask config.Masker
+	Mask redact.Masker
 	// Settings are those whose values no diff or reason may show.
 	Settings SecretSettings
 	// Send receives every event, masked and truncated to fit a frame. It is called from several goroutines.

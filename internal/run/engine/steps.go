@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/rounds"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -42,7 +43,7 @@ func (s *steps) Foresee(f modules.Foreseen) {
 }
 
 func (s *steps) Sign(ctx context.Context, request runner.SigningRequest) ([]byte, error) {
-	modules.EndRound(ctx)
+	rounds.End(ctx)
 	if s.Signer == nil {
 		return nil, runner.ErrUnsigned
 	}
@@ -50,7 +51,7 @@ func (s *steps) Sign(ctx context.Context, request runner.SigningRequest) ([]byte
 }
 
 func (s *steps) Reach(ctx context.Context) error {
-	modules.EndRound(ctx)
+	rounds.End(ctx)
 	if s.Reacher == nil {
 		return runner.ErrNobodyOutside
 	}
@@ -58,7 +59,7 @@ func (s *steps) Reach(ctx context.Context) error {
 }
 
 func (s *steps) Hold(ctx context.Context, action string) error {
-	modules.EndRound(ctx)
+	rounds.End(ctx)
 	if s.Holder == nil {
 		return runner.ErrNobodyHolds
 	}
@@ -182,7 +183,7 @@ func (s *steps) wouldWait(change *modules.Change, label modules.Label) runner.Ev
 }
 
 func (s *steps) applyChange(ctx context.Context, change *modules.Change) error {
-	modules.EndRound(ctx)
+	rounds.End(ctx)
 	limit := change.Deadline
 	limit = cmp.Or(limit, defaultChangeTimeout)
 	whole := ctx

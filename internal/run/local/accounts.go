@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/userdb"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -18,8 +19,8 @@ import (
 type accounts struct {
 	mu     sync.Mutex
 	read   [2]time.Time
-	users  []modules.Account
-	groups []modules.AccountGroup
+	users  []userdb.Account
+	groups []userdb.Group
 }
 
 func (a *accounts) refresh() {
@@ -34,9 +35,9 @@ func (a *accounts) refresh() {
 		}
 		a.read[i] = info.ModTime()
 		if i == 0 {
-			a.users = modules.ParsePasswd(text)
+			a.users = userdb.ParsePasswd(text)
 		} else {
-			a.groups = modules.ParseGroup(text)
+			a.groups = userdb.ParseGroup(text)
 		}
 	}
 }
@@ -66,7 +67,7 @@ func (a *accounts) groupName(gid uint32) string {
 }
 
 // lookupUser returns a user and the user's supplementary groups.
-func (a *accounts) lookupUser(name string) (user modules.Account, groups []uint32, err error) {
+func (a *accounts) lookupUser(name string) (user userdb.Account, groups []uint32, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.refresh()

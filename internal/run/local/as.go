@@ -14,12 +14,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pgrun/pgrun/internal/base/userdb"
 	"github.com/pgrun/pgrun/modules"
 )
 
 // identity is the user of a task.
 type identity struct {
-	modules.Account
+	userdb.Account
 	groups []int
 	other  bool // not the user of this process
 }
@@ -28,17 +29,17 @@ type identity struct {
 //
 // The returned Host applies the umask to new files, accepts relative paths, and follows symbolic links. For safety,
 // root follows another user's link only if that user also owns the target.
-func (h *Host) As(ctx context.Context, user string) (modules.Host, modules.Account, error) {
+func (h *Host) As(ctx context.Context, user string) (modules.Host, userdb.Account, error) {
 	if err := checkContext(ctx); err != nil {
-		return nil, modules.Account{}, err
+		return nil, userdb.Account{}, err
 	}
 	who, err := h.lookupIdentity(user)
 	if err != nil {
-		return nil, modules.Account{}, err
+		return nil, userdb.Account{}, err
 	}
 	if who.other && os.Geteuid() != 0 {
 		err := fmt.Errorf("cannot become %s: pgrun does not run as root on this machine", who.Name)
-		return nil, modules.Account{}, modules.Hint(err,
+		return nil, userdb.Account{}, modules.Hint(err,
 			"set become: false on the task, or run pgrun as that user or with sudo")
 	}
 	return userHost{&Host{root: h.root, task: who, shared: h.shared}}, who.Account, nil
@@ -52,7 +53,7 @@ func (h *Host) lookupIdentity(user string) (*identity, error) {
 	}
 	account, groups, err := h.accounts.lookupUser(user)
 	if err != nil && user == self { // a user from a directory service such as LDAP
-		account = modules.Account{
+		account = userdb.Account{
 			Name: os.Getenv("USER"), UID: os.Geteuid(), GID: os.Getegid(), Home: os.Getenv("HOME"),
 		}
 	} else if err != nil {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/base/userdb"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -30,7 +31,7 @@ func TestRootFollowsLinkOfUserOnlyToWhatThatUserOwns(t *testing.T) {
 
 func TestUserGetsNoRootPrivileges(t *testing.T) {
 	h := New(Options{})
-	h.task = &identity{Account: modules.Account{Name: "dba", UID: 1234}}
+	h.task = &identity{Account: userdb.Account{Name: "dba", UID: 1234}}
 	user := userHost{h}
 	_, err := user.Exec(t.Context(), modules.Command{Argv: []string{"true"}, User: "root"})
 	for _, err := range []error{err, user.Job(t.Context(), "none", "none")} {

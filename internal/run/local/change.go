@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -64,7 +65,7 @@ func (h *Host) makeSingleDir(name string, a modules.Attributes) error {
 	}
 	// Create the directory writable only by root and set its owner afterwards, so that a crash in between cannot leave it
 	// too permissive.
-	bits := modules.Bits(a.Mode) & 0o755
+	bits := linux.ModeBits(a.Mode) & 0o755
 	if a.Mode == 0 {
 		bits = 0o777 // the umask decides
 	}
@@ -123,7 +124,7 @@ func (h *Host) applyAttributes(fd int, name string, a modules.Attributes) error 
 			return newPathError("chown", name, err)
 		}
 	}
-	if bits := modules.Bits(a.Mode); bits != 0 {
+	if bits := linux.ModeBits(a.Mode); bits != 0 {
 		if err := unix.Fchmodat(unix.AT_FDCWD, fmt.Sprintf("/proc/self/fd/%d", fd), bits, 0); err != nil {
 			return newPathError("chmod", name, err)
 		}

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/internal/host/sysinfo"
 )
 
 // withParentDir calls act with the parent directory and base name of a path, using the permissions of the host's user.
@@ -38,7 +38,7 @@ func (h *Host) withParentDir(ctx context.Context, op, name string, follow bool,
 }
 
 // Inspect is like Lstat, but returns all inode fields.
-func (h *Host) Inspect(ctx context.Context, name string) (inode *modules.Inode, err error) {
+func (h *Host) Inspect(ctx context.Context, name string) (inode *sysinfo.Inode, err error) {
 	err = h.withParentDir(ctx, "lstat", name, false, func(d dirHandle, base string) error {
 		var raw unix.Stat_t
 		if err := unix.Fstatat(d.fd, base, &raw, unix.AT_SYMLINK_NOFOLLOW); err != nil {
@@ -49,7 +49,7 @@ func (h *Host) Inspect(ctx context.Context, name string) (inode *modules.Inode, 
 			return err
 		}
 		may := func(right uint32) bool { return unix.Faccessat(d.fd, base, right, unix.AT_EACCESS) == nil }
-		inode = &modules.Inode{
+		inode = &sysinfo.Inode{
 			Stat: *stat, Number: raw.Ino, Device: raw.Dev, DeviceType: raw.Rdev, Links: uint64(raw.Nlink),
 			Blocks: raw.Blocks, BlockSize: int64(raw.Blksize), Accessed: time.Unix(raw.Atim.Unix()),
 			Readable: may(unix.R_OK), Writable: may(unix.W_OK), Executable: may(unix.X_OK),

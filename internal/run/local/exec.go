@@ -18,7 +18,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pgrun/pgrun/internal/base/quote"
+	"github.com/pgrun/pgrun/internal/base/rounds"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/host/readonly"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -32,7 +35,7 @@ const (
 
 // Query implements modules.Reader.
 func (h *Host) Query(ctx context.Context, c modules.Command) (*modules.Result, error) {
-	if err := modules.ReadOnly(c); err != nil {
+	if err := readonly.CheckCommand(c); err != nil {
 		return nil, err
 	}
 	if c.Argv[0] == "journalctl" {
@@ -56,13 +59,13 @@ func (h *Host) Query(ctx context.Context, c modules.Command) (*modules.Result, e
 }
 
 // queryProgram runs a program. If the command is cacheable, the result is cached for the round (see
-// [modules.WithRound]).
+// [rounds.Start]).
 func (h *Host) queryProgram(ctx context.Context, c modules.Command) (*modules.Result, error) {
 	type asked string
 	if !c.Recall {
 		return h.runCommand(ctx, c)
 	}
-	return modules.Recall(ctx, asked(commandKey(c)), func() (*modules.Result, error) { return h.runCommand(ctx, c) })
+	return rounds.Recall(ctx, asked(commandKey(c)), func() (*modules.Result, error) { return h.runCommand(ctx, c) })
 }
 
 // Exec implements modules.Host.
@@ -243,7 +246,7 @@ func outputTail(result *modules.Result) string {
 	if strings.TrimSpace(text) == "" {
 		text = string(result.Stdout)
 	}
-	return modules.LastLines(text, 20)
+	return quote.LastLines(text, 20)
 }
 
 func outputSuffix(result *modules.Result) string {

@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pgrun/pgrun/internal/base/rounds"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -222,7 +223,7 @@ func TestQueryMakesAScriptsSessionReadOnly(t *testing.T) {
 func TestQueryCachesWithinARoundOnly(t *testing.T) {
 	h, _ := newRootedHost(t)
 	path := filepath.Join(t.TempDir(), "answer")
-	ctx := modules.WithRound(t.Context())
+	ctx := rounds.Start(t.Context())
 	ask := func(now string, recall bool) string {
 		t.Helper()
 		must(t, os.WriteFile(path, []byte(now), 0o600))
@@ -231,7 +232,7 @@ func TestQueryCachesWithinARoundOnly(t *testing.T) {
 		return string(result.Stdout)
 	}
 	got := ask("a", true) + ask("b", true) + ask("c", false)
-	modules.EndRound(ctx)
+	rounds.End(ctx)
 	if got += ask("d", true); got != "aacd" {
 		t.Errorf("the answers are %q", got)
 	}

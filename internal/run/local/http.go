@@ -17,7 +17,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pgrun/pgrun/internal/base/neterr"
+	"github.com/pgrun/pgrun/internal/base/rounds"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/host/readonly"
 	"github.com/pgrun/pgrun/internal/pg/pgtls"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -30,14 +33,14 @@ const (
 
 // Get implements modules.Reader.
 func (h *Host) Get(ctx context.Context, r modules.Request) (*modules.Response, error) {
-	if err := modules.ReadOnlyRequest(r); err != nil {
+	if err := readonly.CheckRequest(r); err != nil {
 		return nil, err
 	}
 	if !r.Recall {
 		return h.Send(ctx, r)
 	}
 	type url string
-	return modules.Recall(ctx, url(r.URL), func() (*modules.Response, error) { return h.Send(ctx, r) })
+	return rounds.Recall(ctx, url(r.URL), func() (*modules.Response, error) { return h.Send(ctx, r) })
 }
 
 // Send implements modules.Host.
@@ -58,12 +61,12 @@ func (h *Host) Send(ctx context.Context, r modules.Request) (*modules.Response, 
 	case ctx.Err() != nil:
 		err = context.Cause(ctx)
 	case bounded.Err() != nil, hasDeadline && !time.Now().Before(due): // a dial can time out before the context does
-		err = &modules.NoAnswerError{Within: deadline}
+		err = &neterr.NoAnswerError{Within: deadline}
 	}
 	return nil, fmt.Errorf("%s %s: %w", r.Method, r.URL, err)
 }
 
-// roundTrip sends a request. It uses a new connection unless one is cached in ctx (see [modules.WithRound]).
+// roundTrip sends a request. It uses a new connection unless one is cached in ctx (see [rounds.Start]).
 func (h *Host) roundTrip(ctx context.Context, r modules.Request) (*modules.Response, error) {
 	if address, only := strings.CutPrefix(r.URL, "tcp://"); only {
 		return probeTCP(ctx, address)
@@ -146,11 +149,11 @@ func (h *Host) sharedTransport(ctx context.Context, r modules.Request) (*http.Tr
 	if err != nil {
 		return nil, err
 	}
-	if modules.ReadOnlyRequest(r) != nil {
+	if readonly.CheckRequest(r) != nil {
 		return transport, nil
 	}
 	key := transportKey{r.TLS, r.CA, r.Cert, r.Key, r.Socket, r.Proxy, r.Insecure, r.Silence}
-	kept, _ := modules.Keep(ctx, key, func() (*http.Transport, func()) {
+	kept, _ := rounds.Keep(ctx, key, func() (*http.Transport, func()) {
 		transport.DisableKeepAlives, transport.IdleConnTimeout = false, maxSessionIdle
 		return transport, transport.CloseIdleConnections
 	})

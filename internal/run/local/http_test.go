@@ -15,6 +15,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/neterr"
+	"github.com/pgrun/pgrun/internal/base/rounds"
+	"github.com/pgrun/pgrun/internal/host/checkmode"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -58,7 +61,7 @@ func TestSend(t *testing.T) {
 		t.Errorf("%+v, %v", answer, err)
 	}
 	_, err = h.Get(ctx, modules.Request{URL: server.URL + "/slow", Deadline: 50 * time.Millisecond})
-	if late := (*modules.NoAnswerError)(nil); !errors.As(err, &late) ||
+	if late := (*neterr.NoAnswerError)(nil); !errors.As(err, &late) ||
 		err.Error() != "GET "+server.URL+"/slow: no response within 50ms" {
 		t.Error(err)
 	}
@@ -106,7 +109,7 @@ func TestReadsOfARoundShareAConnection(t *testing.T) {
 		fmt.Fprint(w, r.RemoteAddr)
 	}))
 	defer server.Close()
-	ctx := modules.WithRound(t.Context())
+	ctx := rounds.Start(t.Context())
 	from := func(method string) string {
 		answer, err := h.Send(ctx, modules.Request{Method: method, URL: server.URL})
 		must(t, err)
@@ -116,7 +119,7 @@ func TestReadsOfARoundShareAConnection(t *testing.T) {
 	if from("GET") != first || from("PATCH") == first {
 		t.Error("reads have to share a connection, and a change must have its own")
 	}
-	modules.EndRound(ctx)
+	rounds.End(ctx)
 	if from("GET") == first {
 		t.Error("the connection outlives the round")
 	}
@@ -130,8 +133,8 @@ func TestCachedResponseDoesNotHidePredictedOne(t *testing.T) {
 		fmt.Fprint(w, asked)
 	}))
 	defer server.Close()
-	ctx, preview := modules.WithRound(t.Context()), modules.NewPreview(h)
-	defer modules.EndRound(ctx)
+	ctx, preview := rounds.Start(t.Context()), checkmode.NewPreview(h)
+	defer rounds.End(ctx)
 	get := func(r modules.Reader, recall bool) string {
 		answer, err := r.Get(ctx, modules.Request{URL: server.URL, Recall: recall})
 		must(t, err)

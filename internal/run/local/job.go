@@ -11,6 +11,8 @@ import (
 
 	"github.com/coreos/go-systemd/v22/dbus"
 
+	"github.com/pgrun/pgrun/internal/base/linux"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -19,7 +21,7 @@ func (h *Host) Job(ctx context.Context, unit, verb string) error {
 	if err := checkContext(ctx); err != nil {
 		return err
 	}
-	unit = modules.UnitName(unit)
+	unit = linux.UnitName(unit)
 	conn, err := h.bus.open()
 	if err != nil {
 		return err
@@ -110,6 +112,6 @@ func (h *Host) jobError(ctx context.Context, unit, verb, result string, since ti
 	if err == nil && len(journal.Stdout) > 0 {
 		output += "\n" + string(journal.Stdout)
 	}
-	failed := &modules.ExitError{Argv: []string{"systemctl", verb, unit}, Code: 1, Stderr: modules.LastLines(output, 21)}
+	failed := &modules.ExitError{Argv: []string{"systemctl", verb, unit}, Code: 1, Stderr: quote.LastLines(output, 21)}
 	return modules.Hint(failed, "pgrun knows no fix for this; `systemctl status %s` on the host shows more", unit)
 }

@@ -12,18 +12,18 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/internal/host/sysinfo"
 )
 
-var _ modules.Machine = (*Host)(nil)
+var _ sysinfo.Machine = (*Host)(nil)
 
-// Session implements modules.Machine.
+// Session implements sysinfo.Machine.
 func (h *Host) Session() (env []string, dir string) {
 	dir, _ = os.Getwd() // "" if it was removed
 	return os.Environ(), dir
 }
 
-// Dial implements modules.Machine.
+// Dial implements sysinfo.Machine.
 func (h *Host) Dial(ctx context.Context, network, address string, uid int) (net.Conn, error) {
 	own := os.Geteuid()
 	if network != "unix" || uid == own {
@@ -44,13 +44,13 @@ func (h *Host) Dial(ctx context.Context, network, address string, uid int) (net.
 	return new(net.Dialer).DialContext(ctx, network, address)
 }
 
-// Interfaces implements modules.Machine.
-func (h *Host) Interfaces() ([]modules.Interface, error) {
+// Interfaces implements sysinfo.Machine.
+func (h *Host) Interfaces() ([]sysinfo.Interface, error) {
 	all, err := net.Interfaces()
 	if err != nil {
 		return nil, err
 	}
-	list := make([]modules.Interface, len(all))
+	list := make([]sysinfo.Interface, len(all))
 	for at, device := range all {
 		list[at].Interface = device
 		addresses, _ := device.Addrs() // empty if the interface has just been removed
@@ -63,11 +63,11 @@ func (h *Host) Interfaces() ([]modules.Interface, error) {
 	return list, nil
 }
 
-// Capacity implements modules.Machine.
-func (h *Host) Capacity(path string) (modules.Capacity, error) {
+// Capacity implements sysinfo.Machine.
+func (h *Host) Capacity(path string) (sysinfo.Capacity, error) {
 	var s unix.Statfs_t
 	err := unix.Statfs(path, &s)
-	return modules.Capacity{
+	return sysinfo.Capacity{
 		BlockSize: int(s.Frsize), Blocks: int(s.Blocks), FreeBlocks: int(s.Bavail),
 		Inodes: int(s.Files), FreeInodes: int(s.Ffree),
 	}, err

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/pgrun/pgrun/internal/base/userdb"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -88,6 +89,6 @@ func (h *Host) Announce(context.Context, string, string, modules.TLS, func() []b
 func (h *Host) Job(context.Context, string, string) error { return unsupportedError() }
 
 // As returns an error.
-func (h *Host) As(context.Context, string) (modules.Host, modules.Account, error) {
-	return nil, modules.Account{}, unsupportedError()
+func (h *Host) As(context.Context, string) (modules.Host, userdb.Account, error) {
+	return nil, userdb.Account{}, unsupportedError()
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/rounds"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -48,7 +49,7 @@ type psqlSession struct {
 // costs more than most queries.
 func (h *Host) queryScript(ctx context.Context, c modules.Command) (*modules.Result, error) {
 	type key struct{}
-	k, kept := modules.Keep(ctx, key{}, func() (*sharedPsql, func()) {
+	k, kept := rounds.Keep(ctx, key{}, func() (*sharedPsql, func()) {
 		k := &sharedPsql{}
 		return k, k.close
 	})

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/rounds"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -42,8 +43,8 @@ func newPsqlQuerier(t *testing.T) func(ctx context.Context, database, text strin
 }
 
 func TestRowsAreWholeWithAndWithoutARound(t *testing.T) {
-	ask, round := newPsqlQuerier(t), modules.WithRound(t.Context())
-	defer modules.EndRound(round)
+	ask, round := newPsqlQuerier(t), rounds.Start(t.Context())
+	defer rounds.End(round)
 	for _, ctx := range []context.Context{t.Context(), round} {
 		rows, err := ask(ctx, "postgres", "SELECT much")
 		must(t, err)
@@ -64,7 +65,7 @@ func TestQueriesOfARoundShareOnePsql(t *testing.T) {
 		"several statements": {"postgres", "SELECT 2;\nSET ROLE app", false},
 		"a command of psql":  {"postgres", "SELECT 2\n\\gset", false},
 	} {
-		ctx := modules.WithRound(t.Context())
+		ctx := rounds.Start(t.Context())
 		first, err := ask(ctx, "postgres", "SELECT 1")
 		must(t, err)
 		second, err := ask(ctx, c.database, c.text)
@@ -72,7 +73,7 @@ func TestQueriesOfARoundShareOnePsql(t *testing.T) {
 		if (first == second) != c.shared {
 			t.Errorf("%s: processes %s and %s", name, first, second)
 		}
-		modules.EndRound(ctx)
+		rounds.End(ctx)
 		for _, pid := range []string{first, second} {
 			if _, err := os.Stat("/proc/" + pid); err == nil {
 				t.Errorf("%s: %s outlives the round", name, pid)
@@ -83,8 +84,8 @@ func TestQueriesOfARoundShareOnePsql(t *testing.T) {
 
 func TestSharedPsqlFailsLikeASeparateOne(t *testing.T) {
 	ask := newPsqlQuerier(t)
-	ctx := modules.WithRound(t.Context())
-	defer modules.EndRound(ctx)
+	ctx := rounds.Start(t.Context())
+	defer rounds.End(ctx)
 	_, err := ask(ctx, "postgres", "SELECT wrong")
 	if exit := (*modules.ExitError)(nil); !errors.As(err, &exit) || exit.Code != 3 || exit.Stderr != "ERROR: wrong" {
 		t.Errorf("a wrong query: %#v", err)

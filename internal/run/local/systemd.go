@@ -15,6 +15,8 @@ import (
 	"github.com/coreos/go-systemd/v22/dbus"
 	"golang.org/x/sys/unix"
 
+	"github.com/pgrun/pgrun/internal/base/linux"
+	"github.com/pgrun/pgrun/internal/base/rounds"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -92,8 +94,8 @@ func (h *Host) Unit(ctx context.Context, name string) (*modules.Unit, error) {
 		return nil, err
 	}
 	type key string
-	name = modules.UnitName(name)
-	shared, err := modules.Recall(ctx, key(name), func() (*modules.Unit, error) { return h.queryUnit(ctx, name) })
+	name = linux.UnitName(name)
+	shared, err := rounds.Recall(ctx, key(name), func() (*modules.Unit, error) { return h.queryUnit(ctx, name) })
 	if err != nil {
 		return nil, err
 	}

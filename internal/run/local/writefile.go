@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -68,7 +69,7 @@ func (h *Host) resolveOwnership(d dirHandle, base string, c modules.Content) (ow
 	if err != nil {
 		return ownership{}, err
 	}
-	o := ownership{uid: uid, gid: gid, mode: modules.Bits(c.Mode)}
+	o := ownership{uid: uid, gid: gid, mode: linux.ModeBits(c.Mode)}
 	fallback := h.defaultOwnership()
 	var old unix.Stat_t
 	switch err := unix.Fstatat(d.fd, base, &old, unix.AT_SYMLINK_NOFOLLOW); {

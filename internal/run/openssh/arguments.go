@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/shellwords"
 )
 
 // arguments holds the options of an ssh command line, for example from ansible_ssh_common_args or a ProxyCommand.
@@ -115,6 +115,6 @@ func parseLine(line string) (key string, values []string, err error) {
 	if strings.EqualFold(key, "ProxyCommand") {
 		return key, []string{trimQuotes(rest)}, nil
 	}
-	values, err = config.WordsBeforeComment(rest)
+	values, err = shellwords.SplitBeforeComment(rest)
 	return key, values, err
 }

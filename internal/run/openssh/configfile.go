@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/wildcard"
 )
 
 // configFiles reads ssh_config files. The package kevinburke/ssh_config cannot
@@ -150,7 +151,7 @@ func matchHost(patterns []string, alias string) bool {
 	found := false
 	for _, p := range patterns {
 		negated := strings.HasPrefix(p, "!")
-		if config.Glob(strings.ToLower(strings.TrimPrefix(p, "!")), strings.ToLower(alias)) {
+		if wildcard.Match(strings.ToLower(strings.TrimPrefix(p, "!")), strings.ToLower(alias)) {
 			if negated {
 				return false
 			}

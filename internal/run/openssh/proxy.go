@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/shellwords"
 )
 
 // proxy is a chain of jump hosts, or a command. An empty one means a direct connection.
@@ -103,7 +103,7 @@ func splitPort(text string) (host, port string) {
 // other command is run by the shell.
 func (p *proxy) parseProxyCommand(value string) error {
 	command := strings.TrimPrefix(value, "exec ")
-	words, err := config.Words(command)
+	words, err := shellwords.Split(command)
 	if err != nil {
 		return fmt.Errorf("ProxyCommand %q: %w", value, err)
 	}

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -71,7 +71,7 @@ const (
 func WatchedBy(host *inventory.Host) string { return readKey(host, MonitorRole, WatchedKey) }
 
 func readKey(host *inventory.Host, role, key string) string {
-	if _, value := config.Get(host.Section(role), key); value != nil && !config.IsNull(value) {
+	if _, value := yamlnode.Get(host.Section(role), key); value != nil && !yamlnode.IsNull(value) {
 		return value.Value
 	}
 	return ""

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
 	"github.com/pgrun/pgrun/roles/internal/pgtext"
@@ -63,7 +64,7 @@ func (t *tally) read(context.Context) (done, total int64) { return t.done.Load()
 func TakeWatched(ctx context.Context, r modules.Reader, query Query) (c *Census, err error) {
 	var count tally
 	activity := pggauge.Activity{
-		What: "catalog snapshot", Unit: "databases", Count: count.read, Roles: []string{postgres.Superuser},
+		What: "catalog snapshot", Unit: "databases", Count: count.read, Roles: []string{pgusers.Superuser},
 		Timeout: standstill,
 	}
 	err = activity.Watch(ctx, r, func(ctx context.Context) (err error) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 )
@@ -23,7 +24,7 @@ var (
 )
 
 // parseRelease drops the distribution's revision, which keeps the order.
-func parseRelease(version string) string { return release.FindString(apt.Upstream(version)) }
+func parseRelease(version string) string { return release.FindString(versions.Upstream(version)) }
 
 // IsChangedBy reports whether the update of an installed package can change how text sorts.
 func IsChangedBy(name, from, to string) bool {

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/userdb"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/host/diskfree"
 	"github.com/pgrun/pgrun/modules"
@@ -77,8 +78,8 @@ func (j Job) isBeyondUser(ctx context.Context, r modules.Reader, failure error) 
 	if exit, ok := errors.AsType[*modules.ExitError](failure); ok {
 		return exit.Code == 1
 	}
-	accounts, err := modules.Accounts(ctx, r)
-	return err == nil && !slices.ContainsFunc(accounts, func(a modules.Account) bool { return a.Name == j.User })
+	accounts, err := userdb.ReadAccounts(ctx, r)
+	return err == nil && !slices.ContainsFunc(accounts, func(a userdb.Account) bool { return a.Name == j.User })
 }
 
 // removeAsRoot is slower than rm, but a Host follows no link that another user could have made. It stops at a mount

@@ -8,6 +8,7 @@ import (
 	"encoding/pem"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/host/checkmode"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -18,7 +19,7 @@ const RenewedMarker = "/run/pgrun-ca-renewed"
 // IsIn reports whether the first CA in a file has expired. During a rotation that is the old CA. It ignores the changes
 // that check mode predicts. A file that cannot be read proves nothing, so the gates stay in force.
 func IsIn(ctx context.Context, r modules.Reader, path string) bool {
-	r, _ = modules.Now(r)
+	r, _ = checkmode.Now(r)
 	text, _ := r.ReadFile(ctx, path, 0)
 	block, _ := pem.Decode(text)
 	if block == nil {

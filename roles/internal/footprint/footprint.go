@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -18,7 +19,7 @@ const unitDir = "/etc/systemd/system/"
 
 // Service returns the footprint of a packaged service. It is pgrun's if its first unit has pgrun's drop-in.
 func Service(stage runner.Stage, units []string, files ...string) runner.Footprint {
-	dropIn := unitDir + modules.UnitName(units[0]) + ".d/pgrun.conf"
+	dropIn := unitDir + linux.UnitName(units[0]) + ".d/pgrun.conf"
 	return runner.Footprint{Proof: dropIn, Stage: stage, Units: units, Files: append(slices.Clip(files), dropIn)}
 }
 
@@ -54,12 +55,12 @@ func SelectUnits(
 	ctx context.Context, r modules.Reader, names []string, match func(*modules.Unit) bool,
 ) (selected []string, _ error) {
 	for _, name := range names {
-		unit, err := r.Unit(ctx, modules.UnitName(name))
+		unit, err := r.Unit(ctx, linux.UnitName(name))
 		if err != nil {
 			return nil, err
 		}
 		if match(unit) {
-			selected = append(selected, modules.UnitName(name))
+			selected = append(selected, linux.UnitName(name))
 		}
 	}
 	return selected, nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/reindex"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/batch"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
@@ -81,7 +82,7 @@ func warnOfDatabase(ctx context.Context, h modules.Host, d batch.Database, warn 
 	// A small database is done before the first reading, and there may be thousands.
 	gauge.Report(ctx, gauge.Reading{What: what, Unit: "indexes", Total: int64(len(all))})
 	activity := pggauge.Activity{
-		What: what, Unit: "indexes", Roles: []string{postgres.Superuser},
+		What: what, Unit: "indexes", Roles: []string{pgusers.Superuser},
 		Count: func(context.Context) (int64, int64) { return found.checked.Load(), int64(len(all)) },
 	}
 	unchecked := activity.Watch(ctx, h, func(ctx context.Context) error { return found.checkAll(ctx, h, d, all) })

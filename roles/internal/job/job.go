@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/internal/base/poll"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
@@ -155,7 +156,7 @@ func (j *Job) Read(ctx context.Context, r modules.Reader) (gauge.Reading, error)
 
 func (j *Job) hasProcess(ctx context.Context, r modules.Reader, p pggauge.Process) bool {
 	groups, _ := r.ReadFile(ctx, fmt.Sprintf("/proc/%d/cgroup", p.PID), 0) // it may have ended
-	return strings.Contains(string(groups), "/"+modules.UnitName(j.Unit)+"\n")
+	return strings.Contains(string(groups), "/"+linux.UnitName(j.Unit)+"\n")
 }
 
 func (j *Job) explainStandstill(ctx context.Context, r modules.Reader, err error) error {
@@ -179,7 +180,7 @@ func Stop(ctx context.Context, h modules.Host, name string) error {
 	if !unit.Running() {
 		return nil
 	}
-	failure := h.Job(ctx, modules.UnitName(name), "stop")
+	failure := h.Job(ctx, linux.UnitName(name), "stop")
 	if unit, _ := h.Unit(ctx, name); unit != nil && unit.LoadState == "not-found" { // it may have ended by itself
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -25,7 +26,7 @@ func CrashLoop(host string, units ...string) func(context.Context, modules.Reade
 			first = time.Now()
 		}
 		for _, name := range units {
-			if err := checkCrashLoop(ctx, r, modules.UnitName(name), first); err != nil {
+			if err := checkCrashLoop(ctx, r, linux.UnitName(name), first); err != nil {
 				return modules.Hopeless(modules.Hint(err, "%s", NoCure(host, name)))
 			}
 		}

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/spelling"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -125,5 +125,5 @@ func suggestLocale(locale string, supported map[string]string) string {
 			inUTF8[other.language+other.modifier] = text
 		}
 	}
-	return inUTF8[config.Nearest(n.language+n.modifier, slices.Collect(maps.Keys(inUTF8)))]
+	return inUTF8[spelling.Nearest(n.language+n.modifier, slices.Collect(maps.Keys(inUTF8)))]
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/poll"
+	"github.com/pgrun/pgrun/internal/host/checkmode"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member/handover"
@@ -46,7 +47,7 @@ func (m Member) Inspect(ctx context.Context, reader modules.Reader, v *runner.Vi
 	if !answers || !g.LacksStandby(cluster) {
 		return g, snapshot
 	}
-	now, check := modules.Now(reader)
+	now, check := checkmode.Now(reader)
 	g.ModeOff = modeIsOff(ctx, now, v.Host)
 	if g.ModeOff && check && !modeIsOff(ctx, reader, v.Host) {
 		g.Synchronous = false // a real run would have turned the mode on by now, and would have a synchronous replica

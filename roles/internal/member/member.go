@@ -18,12 +18,12 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/naming"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/cluster"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"

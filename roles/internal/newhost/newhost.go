@@ -79,13 +79,13 @@ func (p Prediction) Describe(peer consult.Answer) string {
 	if p.IsInstalled {
 		verb = "has"
 	}
-	return fmt.Sprintf("%s %s %s %s, but %s has %s", p.Host, verb, p.Name, apt.Upstream(p.Version), peer.Host,
-		apt.Upstream(peer.Facts[p.Name]))
+	return fmt.Sprintf("%s %s %s %s, but %s has %s", p.Host, verb, p.Name, versions.Upstream(p.Version), peer.Host,
+		versions.Upstream(peer.Facts[p.Name]))
 }
 
 // IsSourceBehind reports whether a peer has a newer upstream version than apt offers here.
 func (p Prediction) IsSourceBehind(peer consult.Answer) bool {
-	return apt.Older(p.Candidate, apt.Upstream(peer.Facts[p.Name]))
+	return versions.Older(p.Candidate, versions.Upstream(peer.Facts[p.Name]))
 }
 
 // RefuseSource refuses a host whose source is behind a peer. No upgrade ends that difference.

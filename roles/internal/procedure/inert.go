@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/program"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -15,7 +15,7 @@ import (
 func MakeInert(t *runner.Target, data string) modules.Module {
 	apply := func(ctx context.Context, h modules.Host) error {
 		argv := program.ArgvNow(ctx, h, inert.Make(), data)
-		if _, err := h.Exec(ctx, modules.Command{Argv: argv, User: postgres.Superuser}); err != nil {
+		if _, err := h.Exec(ctx, modules.Command{Argv: argv, User: pgusers.Superuser}); err != nil {
 			t.Warn("a server on the former data would run production's subscriptions and jobs: before you start one, "+
 				"run `%s` as postgres: %v", program.Line(inert.Make(), "DIRECTORY"), err)
 		}

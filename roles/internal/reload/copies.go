@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -49,7 +50,7 @@ func readVersion(ctx context.Context, r modules.Reader, name string) (version, e
 }
 
 func (g Guard) copiesPath() string {
-	return copiesDir + "/" + modules.UnitName(g.Unit.Name) + ".former"
+	return copiesDir + "/" + linux.UnitName(g.Unit.Name) + ".former"
 }
 
 func (g Guard) discardCopies(ctx context.Context, h modules.Host) error {

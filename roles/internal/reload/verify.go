@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 )
@@ -126,7 +127,7 @@ func (g Guard) queryService(ctx context.Context, h modules.Host, a Attempt) Resu
 	if g.Query == nil {
 		return Result{Outcome: Accepted}
 	}
-	unit := modules.UnitName(g.Unit.Name)
+	unit := linux.UnitName(g.Unit.Name)
 	if a.Log = journald.Read(ctx, h, unit, a.Since); len(a.Log) == 0 && a.hasJob {
 		// systemd logs every job, so journald either lags or stores nothing.
 		_ = FlushLog(ctx, h)
@@ -146,7 +147,7 @@ func FlushLog(ctx context.Context, h modules.Host) error {
 // quoteExit returns a rejection with the service's last messages, or else with fallback.
 func (g Guard) quoteExit(ctx context.Context, h modules.Host, a Attempt, fallback string) Result {
 	_ = FlushLog(ctx, h) // the quotation is only shorter without it
-	unit := modules.UnitName(g.Unit.Name)
+	unit := linux.UnitName(g.Unit.Name)
 	lines := slices.DeleteFunc(journald.Read(ctx, h, unit, a.Since), func(line string) bool {
 		return strings.Contains(line, unit) && !strings.Contains(line, "Failed at step") // systemd's own
 	})

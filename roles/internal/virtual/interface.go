@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -82,7 +83,7 @@ func formatNetworks(interfaces []Interface) string {
 // Wanted holds the virtual IPs that a role's section requests, and the related HAProxy settings.
 type Wanted struct {
 	By        Mover
-	Addresses []Address
+	Addresses []config.VirtualIP
 	Interface string   // "" selects the interface whose network contains the address
 	Bind      []string // where HAProxy listens
 	Page      int      // the port of HAProxy's statistics page
@@ -103,7 +104,7 @@ func (w Wanted) Kernel() modules.Module {
 	values := map[string]string{}
 	for _, bind := range w.Bind {
 		address, err := netip.ParseAddr(bind)
-		if err != nil || !slices.ContainsFunc(w.Addresses, func(a Address) bool { return a.Addr == address }) {
+		if err != nil || !slices.ContainsFunc(w.Addresses, func(a config.VirtualIP) bool { return a.Addr == address }) {
 			continue
 		}
 		if address.Is4() {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -34,7 +35,7 @@ func (w Wanted) ConfigureNetworkd(ctx context.Context, t *runner.Target) error {
 	}
 	var steps []modules.Module
 	for _, i := range interfaces {
-		reaches := slices.ContainsFunc(w.Addresses, func(a Address) bool { return i.Reaches(a.Addr) })
+		reaches := slices.ContainsFunc(w.Addresses, func(a config.VirtualIP) bool { return i.Reaches(a.Addr) })
 		if i.Name != w.Interface && !reaches {
 			continue
 		}

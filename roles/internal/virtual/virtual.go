@@ -110,28 +110,6 @@ func Fault(v *runner.View) runner.Finding {
 	}
 }
 
-// Address is a virtual IP as written in a section.
-type Address struct{ netip.Addr }
-
-// UnmarshalText parses an IP address such as 10.0.0.20. It accepts but ignores a prefix length, as in keepalived's
-// 10.0.0.20/24.
-func (a *Address) UnmarshalText(text []byte) error {
-	prefix, err := netip.ParsePrefix(string(text))
-	if err == nil && !prefix.IsSingleIP() && prefix == prefix.Masked() {
-		return fmt.Errorf("%s is a network: use a single free address from that network, such as 10.0.0.20", text)
-	}
-	// The host already knows its network. With the prefix length, an IPv6 virtual IP could become the source address of
-	// the host's own connections.
-	a.Addr = prefix.Addr()
-	if err != nil {
-		a.Addr, err = netip.ParseAddr(string(text))
-	}
-	if err != nil || a.Zone() != "" {
-		return fmt.Errorf("%q is not an IP address: use the form 10.0.0.20", text)
-	}
-	return nil
-}
-
 // WarnOnEC2 warns that virtual IPs do not work on an EC2 instance: a VPC ignores gratuitous ARP.
 func WarnOnEC2(v *runner.View) {
 	if v.Host.Instance != "" {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/files"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 )
@@ -96,7 +97,7 @@ func (m *getURL) Run(ctx context.Context, c *module.Call) (module.Outcome, error
 		r.Elapsed = int(time.Since(start).Seconds())
 		if s, err := c.Host.Lstat(ctx, r.Dest); err == nil && !s.Mode.IsDir() {
 			r.State, r.Owner, r.Group, r.Size = "file", s.Owner, s.Group, s.Size
-			r.Mode = fmt.Sprintf("%04o", modules.Bits(s.Mode))
+			r.Mode = fmt.Sprintf("%04o", linux.ModeBits(s.Mode))
 		}
 	}()
 	algorithm, sum, err := m.expectedChecksum(ctx, c)

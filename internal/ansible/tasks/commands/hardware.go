@@ -11,7 +11,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/host/mounts"
-	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/internal/host/sysinfo"
 )
 
 func (f facts) gatherProcessors() {
@@ -56,7 +56,7 @@ func (f facts) gatherMemory() {
 
 // gatherMounts lists the device-backed and network file systems.
 func (f facts) gatherMounts(ctx context.Context, timeout time.Duration) {
-	machine, ok := f.call.Host.(modules.Machine)
+	machine, ok := f.call.Host.(sysinfo.Machine)
 	if !ok {
 		return
 	}
@@ -71,7 +71,7 @@ func (f facts) gatherMounts(ctx context.Context, timeout time.Duration) {
 			fields[2]).setString("options", fields[3]).setInt("dump", leadingInt(fields[4])).
 			setInt("passno", leadingInt(fields[5])).setString("uuid", cmp.Or(uuids[f.findDevice(ctx, fields[0])], "N/A"))
 		f.appendTo("mounts", o.Node)
-		answered := make(chan modules.Capacity, 1)
+		answered := make(chan sysinfo.Capacity, 1)
 		go func() { // this blocks forever if an NFS server is unreachable
 			c, _ := machine.Capacity(dir)
 			answered <- c
@@ -122,7 +122,7 @@ func (f facts) findDevice(ctx context.Context, name string) string {
 	return path.Base(cmp.Or(link.Target, name))
 }
 
-func (o object) setCapacity(c modules.Capacity) {
+func (o object) setCapacity(c sysinfo.Capacity) {
 	if c.BlockSize == 0 {
 		return
 	}

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/ansible/value"
-	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/internal/host/sysinfo"
 )
 
 // route is a default route.
@@ -46,7 +46,7 @@ func (f facts) defaultRoute(t routeTable) (best route) {
 }
 
 func (f facts) gatherNetwork() {
-	machine, ok := f.call.Host.(modules.Machine)
+	machine, ok := f.call.Host.(sysinfo.Machine)
 	if !ok {
 		return
 	}
@@ -64,7 +64,7 @@ func (f facts) gatherNetwork() {
 	f.describeRoute(f.addObject("default_ipv6"), devices, f.defaultRoute(routeTable{"/proc/net/ipv6_route", 9, 1, 4, 5}))
 }
 
-func (f facts) describeDevice(o object, device modules.Interface) {
+func (f facts) describeDevice(o object, device sysinfo.Interface) {
 	o.setString("device", device.Name).set("active", value.Bool(device.Flags&net.FlagUp != 0)).setLink(device)
 	for _, p := range device.Addresses {
 		all := "all_ipv4_addresses"
@@ -84,8 +84,8 @@ func (f facts) describeDevice(o object, device modules.Interface) {
 }
 
 // describeRoute adds the facts about a route's source address to o.
-func (f facts) describeRoute(o object, devices []modules.Interface, r route) {
-	at := slices.IndexFunc(devices, func(d modules.Interface) bool { return d.Name == r.device })
+func (f facts) describeRoute(o object, devices []sysinfo.Interface, r route) {
+	at := slices.IndexFunc(devices, func(d sysinfo.Interface) bool { return d.Name == r.device })
 	if at < 0 {
 		return
 	}
@@ -103,7 +103,7 @@ func (f facts) describeRoute(o object, devices []modules.Interface, r route) {
 	}
 }
 
-func (o object) setLink(device modules.Interface) {
+func (o object) setLink(device sysinfo.Interface) {
 	o.setNonEmpty("macaddress", device.HardwareAddr.String()).setInt("mtu", device.MTU).setString("type", "ether")
 	if device.Flags&net.FlagLoopback != 0 {
 		o.setString("type", "loopback")

@@ -19,6 +19,8 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/linux"
+	"github.com/pgrun/pgrun/internal/host/sysinfo"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -89,7 +91,7 @@ func (p copyParams) copyTo(ctx context.Context, j job, dest string, from sourceF
 		return err
 	}
 	if p.Mode == "preserve" {
-		p.Mode = octalMode(modules.Bits(from.mode))
+		p.Mode = octalMode(linux.ModeBits(from.mode))
 	}
 	out.Checksum = from.sha1
 	return j.ensureContent(ctx, dest, from.content, p.Writing, &out.Written)
@@ -113,7 +115,7 @@ func (j job) controllerFile(ctx context.Context, source module.Source) sourceFil
 }
 
 // hostFile returns a copy source for a file that is already on the host.
-func (j job) hostFile(ctx context.Context, name string, inode *modules.Inode) (from sourceFile, err error) {
+func (j job) hostFile(ctx context.Context, name string, inode *sysinfo.Inode) (from sourceFile, err error) {
 	from = sourceFile{j.hostContent(ctx, name, inode.Size), name, inode.Mode}
 	from.sha1, err = hexChecksum(from.content, sha1.New())
 	return from, err
@@ -188,7 +190,7 @@ func (m *copyFile) copyFromHost(ctx context.Context, j job, out *copyResult) err
 	if err != nil {
 		return err
 	}
-	from.replacing = &modules.Inode{Stat: modules.Stat{Mode: inode.Mode, UID: j.User.UID, GID: j.User.GID}}
+	from.replacing = &sysinfo.Inode{Stat: modules.Stat{Mode: inode.Mode, UID: j.User.UID, GID: j.User.GID}}
 	return m.copySingle(ctx, j, from, out)
 }
 

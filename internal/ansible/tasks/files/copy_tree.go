@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/base/linux"
+	"github.com/pgrun/pgrun/internal/host/sysinfo"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -89,7 +91,7 @@ func (m *copyFile) copyTreeFile(ctx context.Context, j job, dest string, source 
 
 // copyHostDir copies a directory on the host. As in Ansible, one directory gets the mode: dest if it is new, and
 // otherwise the copy.
-func (m *copyFile) copyHostDir(ctx context.Context, j job, src string, inode *modules.Inode, out *copyResult) error {
+func (m *copyFile) copyHostDir(ctx context.Context, j job, src string, inode *sysinfo.Inode, out *copyResult) error {
 	dest, err := m.destPath(ctx, j, src)
 	if err != nil {
 		return err
@@ -109,7 +111,7 @@ func (m *copyFile) copyHostDir(ctx context.Context, j job, src string, inode *mo
 	}
 	ownership := m.Ownership
 	if m.Mode == "preserve" {
-		ownership.Mode = octalMode(modules.Bits(inode.Mode))
+		ownership.Mode = octalMode(linux.ModeBits(inode.Mode))
 	}
 	return j.setOwnership(ctx, dest, ownership)
 }
@@ -126,21 +128,21 @@ func (j job) checkNotNested(ctx context.Context, src, dest string) error {
 
 // copyHostTree recursively copies a directory on the host. What it writes gets the mode of its source.
 func (m *copyFile) copyHostTree(ctx context.Context, j job, src dirEntry, dest string,
-	ancestors []*modules.Inode) error {
+	ancestors []*sysinfo.Inode) error {
 	if err := j.checkNotNested(ctx, src.name, dest); err != nil {
 		return err
 	}
 	if err := j.makeDirs(ctx, path.Dir(path.Clean(dest)), Ownership{}); err != nil {
 		return err
 	}
-	if err := j.makeDirs(ctx, dest, Ownership{m.Owner, m.Group, octalMode(modules.Bits(src.target.Mode))}); err != nil {
+	if err := j.makeDirs(ctx, dest, Ownership{m.Owner, m.Group, octalMode(linux.ModeBits(src.target.Mode))}); err != nil {
 		return err
 	}
 	if err := SetOwnership(ctx, j.Call, j.result, dest, Ownership{Owner: m.Owner, Group: m.Group}); err != nil {
 		return err
 	}
 	ancestors = append(ancestors, src.target)
-	return j.forEachEntry(ctx, src.name, func(name string, inode *modules.Inode) error {
+	return j.forEachEntry(ctx, src.name, func(name string, inode *sysinfo.Inode) error {
 		copied := path.Join(dest, path.Base(name))
 		switch _, target, err := j.resolvePath(ctx, name, m.LocalFollow != nil && *m.LocalFollow); {
 		case err != nil:
@@ -155,7 +157,7 @@ func (m *copyFile) copyHostTree(ctx context.Context, j job, src dirEntry, dest s
 	})
 }
 
-func (m *copyFile) copyHostFile(ctx context.Context, j job, src, dest string, inode *modules.Inode) error {
+func (m *copyFile) copyHostFile(ctx context.Context, j job, src, dest string, inode *sysinfo.Inode) error {
 	from, err := j.hostFile(ctx, src, inode)
 	if err != nil {
 		return err
@@ -166,9 +168,9 @@ func (m *copyFile) copyHostFile(ctx context.Context, j job, src, dest string, in
 	}
 	ownership := Ownership{Owner: m.Owner, Group: m.Group}
 	if old == nil {
-		ownership.Mode = octalMode(modules.Bits(inode.Mode))
+		ownership.Mode = octalMode(linux.ModeBits(inode.Mode))
 	} else {
-		from.replacing = &modules.Inode{Stat: modules.Stat{Mode: inode.Mode, UID: old.UID, GID: old.GID}}
+		from.replacing = &sysinfo.Inode{Stat: modules.Stat{Mode: inode.Mode, UID: old.UID, GID: old.GID}}
 	}
 	return j.ensureContent(ctx, dest, from.content, Writing{Ownership: ownership}, nil)
 }

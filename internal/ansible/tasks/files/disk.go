@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/base/linux"
+	"github.com/pgrun/pgrun/internal/host/sysinfo"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -22,7 +24,7 @@ import (
 type disk interface {
 	modules.Host
 	Resolve(ctx context.Context, name string) (string, error)
-	Inspect(ctx context.Context, name string) (*modules.Inode, error)
+	Inspect(ctx context.Context, name string) (*sysinfo.Inode, error)
 	Open(ctx context.Context, name string) (fs.File, error)
 	Stage(ctx context.Context, name string, data io.Reader) (string, error)
 	Commit(ctx context.Context, temporary, name string) error
@@ -62,7 +64,7 @@ func (j job) applyChange(ctx context.Context, summary string, apply func() error
 }
 
 // inspectPath returns the inode at a path without following symlinks, or nil if the path does not exist.
-func (j job) inspectPath(ctx context.Context, name string) (*modules.Inode, error) {
+func (j job) inspectPath(ctx context.Context, name string) (*sysinfo.Inode, error) {
 	inode, err := j.disk.Inspect(ctx, name)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		return nil, nil
@@ -71,7 +73,7 @@ func (j job) inspectPath(ctx context.Context, name string) (*modules.Inode, erro
 }
 
 // resolvePath is like inspectPath, but can follow a symlink. It also returns the resolved path.
-func (j job) resolvePath(ctx context.Context, name string, follow bool) (string, *modules.Inode, error) {
+func (j job) resolvePath(ctx context.Context, name string, follow bool) (string, *sysinfo.Inode, error) {
 	inode, err := j.inspectPath(ctx, name)
 	if err != nil || !follow || !isLink(inode) {
 		return name, inode, err
@@ -84,7 +86,7 @@ func (j job) resolvePath(ctx context.Context, name string, follow bool) (string,
 }
 
 // forEachEntry visits the entries of a directory.
-func (j job) forEachEntry(ctx context.Context, dir string, visit func(name string, inode *modules.Inode) error) error {
+func (j job) forEachEntry(ctx context.Context, dir string, visit func(name string, inode *sysinfo.Inode) error) error {
 	names, err := j.disk.ReadDir(ctx, dir)
 	if err != nil {
 		return err
@@ -107,12 +109,12 @@ func isWithin(dir, name string) bool {
 	return strings.HasPrefix(name+"/", strings.TrimSuffix(dir, "/")+"/")
 }
 
-func isLink(inode *modules.Inode) bool { return inode != nil && inode.Mode&fs.ModeSymlink != 0 }
+func isLink(inode *sysinfo.Inode) bool { return inode != nil && inode.Mode&fs.ModeSymlink != 0 }
 
-func isDir(inode *modules.Inode) bool { return inode != nil && inode.Mode.IsDir() }
+func isDir(inode *sysinfo.Inode) bool { return inode != nil && inode.Mode.IsDir() }
 
 // stateOf returns the state of a path as the file module names it.
-func stateOf(inode *modules.Inode) string {
+func stateOf(inode *sysinfo.Inode) string {
 	switch {
 	case inode == nil:
 		return "absent"
@@ -153,5 +155,5 @@ func (j job) pathAttributes(ctx context.Context, name string) (*Placed, string) 
 	if i == nil {
 		return nil, ""
 	}
-	return &Placed{i.UID, i.GID, i.Owner, i.Group, fmt.Sprintf("0%03o", modules.Bits(i.Mode)), i.Size}, stateOf(i)
+	return &Placed{i.UID, i.GID, i.Owner, i.Group, fmt.Sprintf("0%03o", linux.ModeBits(i.Mode)), i.Size}, stateOf(i)
 }

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
-	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/internal/host/sysinfo"
 )
 
 // maxEditSize limits the size of an edited file, because editing happens in memory.
@@ -61,7 +61,7 @@ func (e editParams) editFile(ctx context.Context, c *module.Call, out *editResul
 	})
 }
 
-func (e editParams) saveFile(ctx context.Context, j job, name string, old *modules.Inode, after string,
+func (e editParams) saveFile(ctx context.Context, j job, name string, old *sysinfo.Inode, after string,
 	out *editResult) error {
 	if old == nil {
 		if err := j.makeDirs(ctx, path.Dir(name), Ownership{}); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/host/sysinfo"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -59,7 +60,7 @@ func (m *file) Run(ctx context.Context, c *module.Call) (module.Outcome, error) 
 			return task.reportFailure(ctx, j, out, err)
 		}
 		name := string(task.Path)
-		converge := map[string]func(context.Context, job, string, *modules.Inode) error{
+		converge := map[string]func(context.Context, job, string, *sysinfo.Inode) error{
 			"absent": task.ensureAbsent, "directory": task.ensureDirectory, "file": task.ensureFile,
 			"hard": task.ensureHardLink, "link": task.ensureSymlink, "touch": task.touchFile,
 		}[task.State]
@@ -96,7 +97,7 @@ func (m *file) reportFailure(ctx context.Context, j job, out *fileResult, err er
 }
 
 // resolveDefaults fills in the parameters that depend on the host, and returns the inode at the path.
-func (m *file) resolveDefaults(ctx context.Context, j job) (*modules.Inode, error) {
+func (m *file) resolveDefaults(ctx context.Context, j job) (*sysinfo.Inode, error) {
 	follow := m.Follow && (m.State == "file" || m.State == "directory")
 	name, old, err := j.resolvePath(ctx, string(m.Path), follow)
 	if isDir(old) && m.State == "hard" && m.Src != "" {
@@ -116,14 +117,14 @@ func (m *file) resolveDefaults(ctx context.Context, j job) (*modules.Inode, erro
 	return old, cmp.Or(err, m.Validate())
 }
 
-func (m *file) ensureAbsent(ctx context.Context, j job, name string, old *modules.Inode) error {
+func (m *file) ensureAbsent(ctx context.Context, j job, name string, old *sysinfo.Inode) error {
 	if old == nil {
 		return nil
 	}
 	return j.applyChange(ctx, name+": present", func() error { return j.disk.RemoveTree(ctx, name) })
 }
 
-func (m *file) ensureFile(ctx context.Context, j job, name string, old *modules.Inode) error {
+func (m *file) ensureFile(ctx context.Context, j job, name string, old *sysinfo.Inode) error {
 	if is := stateOf(old); is != "file" && is != "hard" {
 		return modules.Hint(fmt.Errorf("file (%s) is %s, cannot continue", name, is),
 			`state "file" only changes an existing file; use state "touch" to create one`)
@@ -131,7 +132,7 @@ func (m *file) ensureFile(ctx context.Context, j job, name string, old *modules.
 	return m.setAttributes(ctx, j, name)
 }
 
-func (m *file) ensureDirectory(ctx context.Context, j job, name string, old *modules.Inode) error {
+func (m *file) ensureDirectory(ctx context.Context, j job, name string, old *sysinfo.Inode) error {
 	switch {
 	case old == nil:
 		if err := j.makeDirs(ctx, name, m.Ownership); err != nil {
@@ -147,7 +148,7 @@ func (m *file) ensureDirectory(ctx context.Context, j job, name string, old *mod
 }
 
 // setTreeAttributes sets attributes recursively. seen holds the visited directories, because symlinks may form a cycle.
-func (m *file) setTreeAttributes(ctx context.Context, j job, name string, inode *modules.Inode,
+func (m *file) setTreeAttributes(ctx context.Context, j job, name string, inode *sysinfo.Inode,
 	seen map[[2]uint64]bool) error {
 	id := [2]uint64{inode.Device, inode.Number}
 	if seen[id] {
@@ -166,12 +167,12 @@ func (m *file) setTreeAttributes(ctx context.Context, j job, name string, inode 
 		return err
 	}
 	seen[id] = true
-	return j.forEachEntry(ctx, name, func(name string, inode *modules.Inode) error {
+	return j.forEachEntry(ctx, name, func(name string, inode *sysinfo.Inode) error {
 		return m.setTreeAttributes(ctx, j, name, inode, seen)
 	})
 }
 
-func (m *file) touchFile(ctx context.Context, j job, name string, _ *modules.Inode) error {
+func (m *file) touchFile(ctx context.Context, j job, name string, _ *sysinfo.Inode) error {
 	name, old, err := j.resolvePath(ctx, name, m.Follow)
 	if err != nil {
 		return err
@@ -186,7 +187,7 @@ func (m *file) touchFile(ctx context.Context, j job, name string, _ *modules.Ino
 	return m.setTimes(ctx, j.unrecorded(), name)
 }
 
-func (m *file) ensureSymlink(ctx context.Context, j job, name string, old *modules.Inode) error {
+func (m *file) ensureSymlink(ctx context.Context, j job, name string, old *sysinfo.Inode) error {
 	if m.Src == "" && !isLink(old) {
 		return errors.New(`creating a link requires the "src" parameter`)
 	}
@@ -209,7 +210,7 @@ func (m *file) ensureSymlink(ctx context.Context, j job, name string, old *modul
 }
 
 // createSymlink creates or updates a symlink to src.
-func (m *file) createSymlink(ctx context.Context, j job, name string, old *modules.Inode) error {
+func (m *file) createSymlink(ctx context.Context, j job, name string, old *sysinfo.Inode) error {
 	target := string(m.Src)
 	if !m.Force {
 		if !path.IsAbs(target) {
@@ -232,7 +233,7 @@ func (m *file) createSymlink(ctx context.Context, j job, name string, old *modul
 	return j.applyChange(ctx, name+": is not a link", func() error { return m.replaceWithSymlink(ctx, j, name, old) })
 }
 
-func (m *file) replaceWithSymlink(ctx context.Context, j job, name string, old *modules.Inode) error {
+func (m *file) replaceWithSymlink(ctx context.Context, j job, name string, old *sysinfo.Inode) error {
 	if isDir(old) {
 		if err := j.disk.Remove(ctx, name); err != nil {
 			return err
@@ -241,7 +242,7 @@ func (m *file) replaceWithSymlink(ctx context.Context, j job, name string, old *
 	return j.disk.Link(ctx, name, string(m.Src))
 }
 
-func (m *file) ensureHardLink(ctx context.Context, j job, name string, old *modules.Inode) error {
+func (m *file) ensureHardLink(ctx context.Context, j job, name string, old *sysinfo.Inode) error {
 	if m.Src == "" && stateOf(old) != "hard" {
 		return errors.New(`creating a link requires the "src" parameter`)
 	}

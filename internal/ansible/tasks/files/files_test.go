@@ -16,12 +16,13 @@ import (
 	"syscall"
 	"testing"
 
+	"gopkg.in/yaml.v3"
+
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/internal/run/local"
-	"github.com/pgrun/pgrun/modules"
-	"gopkg.in/yaml.v3"
 )
 
 // controller serves sources from a directory. A file named vault counts as encrypted.
@@ -97,9 +98,9 @@ func readTree(t *testing.T, root string) tree {
 		case target != "":
 			files[key] = "-> " + target
 		case info.IsDir():
-			files[key] = fmt.Sprintf("%04o/", modules.Bits(info.Mode()))
+			files[key] = fmt.Sprintf("%04o/", linux.ModeBits(info.Mode()))
 		default:
-			files[key] = fmt.Sprintf("%04o %s", modules.Bits(info.Mode()), data)
+			files[key] = fmt.Sprintf("%04o %s", linux.ModeBits(info.Mode()), data)
 		}
 		return err
 	}))

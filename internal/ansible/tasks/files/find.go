@@ -9,7 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
 	"github.com/pgrun/pgrun/internal/ansible/value"
-	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/internal/host/sysinfo"
 )
 
 type find struct {
@@ -44,8 +44,8 @@ type fileSearch struct {
 
 type dirEntry struct {
 	name   string
-	inode  *modules.Inode
-	target *modules.Inode // of a symlink; otherwise the same as inode
+	inode  *sysinfo.Inode
+	target *sysinfo.Inode // of a symlink; otherwise the same as inode
 }
 
 func newFind() module.Module {
@@ -67,7 +67,7 @@ func (m *find) Run(ctx context.Context, c *module.Call) (module.Outcome, error) 
 			_, inode, err := j.resolvePath(ctx, string(top), true)
 			if top == "" || !isDir(inode) {
 				search.skipPath(string(top), cmp.Or(err, fmt.Errorf("'%s' is not a directory", top)))
-			} else if err := search.searchDir(ctx, string(top), []*modules.Inode{inode}); err != nil {
+			} else if err := search.searchDir(ctx, string(top), []*sysinfo.Inode{inode}); err != nil {
 				return err
 			}
 		}
@@ -87,7 +87,7 @@ func (s fileSearch) skipPath(name string, why error) {
 }
 
 // searchDir searches a directory. ancestors ends with that directory, and is used to detect cycles of symlinks.
-func (s fileSearch) searchDir(ctx context.Context, dir string, ancestors []*modules.Inode) error {
+func (s fileSearch) searchDir(ctx context.Context, dir string, ancestors []*sysinfo.Inode) error {
 	if s.isFull() {
 		return nil
 	}
@@ -112,14 +112,14 @@ func (s fileSearch) searchDir(ctx context.Context, dir string, ancestors []*modu
 	return context.Cause(ctx)
 }
 
-func containsInode(list []*modules.Inode, inode *modules.Inode) bool {
-	return slices.ContainsFunc(list, func(other *modules.Inode) bool {
+func containsInode(list []*sysinfo.Inode, inode *sysinfo.Inode) bool {
+	return slices.ContainsFunc(list, func(other *sysinfo.Inode) bool {
 		return other.Device == inode.Device && other.Number == inode.Number
 	})
 }
 
 func (s fileSearch) listEntries(ctx context.Context, dir string) (others, dirs []dirEntry) {
-	err := s.job.forEachEntry(ctx, dir, func(name string, inode *modules.Inode) error {
+	err := s.job.forEachEntry(ctx, dir, func(name string, inode *sysinfo.Inode) error {
 		entry := dirEntry{name, inode, inode}
 		if isLink(inode) {
 			_, entry.target, _ = s.job.resolvePath(ctx, name, true) // a link that cannot be followed is still listed

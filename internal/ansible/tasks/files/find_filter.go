@@ -12,7 +12,8 @@ import (
 
 	"github.com/pgrun/pgrun/internal/ansible/pyregexp"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
-	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/internal/base/linux"
+	"github.com/pgrun/pgrun/internal/host/sysinfo"
 )
 
 // findFilter holds the parameters of find that select files.
@@ -106,7 +107,7 @@ func (f *findFilter) matchesEntry(ctx context.Context, j job, entry dirEntry) (b
 	return f.matchesContent(ctx, j, entry)
 }
 
-func (f *findFilter) matchesType(inode *modules.Inode) bool {
+func (f *findFilter) matchesType(inode *sysinfo.Inode) bool {
 	switch f.Type {
 	case "file":
 		return inode.Mode.IsRegular()
@@ -116,7 +117,7 @@ func (f *findFilter) matchesType(inode *modules.Inode) bool {
 	return stateOf(inode) == f.Type
 }
 
-func (f *findFilter) matchesAttributes(inode *modules.Inode) bool {
+func (f *findFilter) matchesAttributes(inode *sysinfo.Inode) bool {
 	stamp := inode.ModTime
 	switch f.AgeStamp {
 	case "atime":
@@ -130,9 +131,9 @@ func (f *findFilter) matchesAttributes(inode *modules.Inode) bool {
 	case f.Mode == "":
 		return true
 	case f.ExactMode:
-		return modules.Bits(inode.Mode) == f.bits
+		return linux.ModeBits(inode.Mode) == f.bits
 	}
-	return modules.Bits(inode.Mode)&f.bits != 0
+	return linux.ModeBits(inode.Mode)&f.bits != 0
 }
 
 func (f *findFilter) matchesName(patterns []string, name string) (matches bool, err error) {

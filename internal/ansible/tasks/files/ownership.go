@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -30,7 +31,7 @@ func (j job) setOwnership(ctx context.Context, name string, o Ownership) error {
 	if inode == nil { // not created in check mode
 		return err
 	}
-	have := modules.Bits(inode.Mode)
+	have := linux.ModeBits(inode.Mode)
 	want, err := applyMode(o.Mode, have, isDir(inode), j.disk.Umask())
 	if err != nil {
 		return err

@@ -14,10 +14,13 @@ import (
 	"strings"
 	"time"
 
+	"gopkg.in/yaml.v3"
+
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/linux"
+	"github.com/pgrun/pgrun/internal/host/sysinfo"
 	"github.com/pgrun/pgrun/modules"
-	"gopkg.in/yaml.v3"
 )
 
 type stat struct {
@@ -72,13 +75,13 @@ func NewHash(algorithm string) hash.Hash {
 	}[algorithm]()
 }
 
-func addStatFields(keys *yaml.Node, i *modules.Inode) {
+func addStatFields(keys *yaml.Node, i *sysinfo.Inode) {
 	set := func(names string, node func(at int) *yaml.Node) {
 		for at, name := range strings.Fields(names) {
 			value.Set(keys, name, node(at))
 		}
 	}
-	bits := modules.Bits(i.Mode)
+	bits := linux.ModeBits(i.Mode)
 	value.Set(keys, "mode", value.Text(string(octalMode(bits))))
 	kinds := []fs.FileMode{
 		fs.ModeDir, fs.ModeDevice | fs.ModeCharDevice, fs.ModeDevice, 0,

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/base/linux"
+	"github.com/pgrun/pgrun/internal/host/sysinfo"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -48,7 +50,7 @@ type content struct {
 	secret bool
 	open   func() (io.ReadCloser, error)
 	// replacing, if set, has the owner and mode to use instead of a replaced file's, as Ansible does for remote_src.
-	replacing *modules.Inode
+	replacing *sysinfo.Inode
 }
 
 func bytesContent(data []byte) content {
@@ -125,7 +127,7 @@ func diffContents(old, fresh content) (before, after []byte) {
 }
 
 // replaceAtomically writes a temporary file in the same directory, validates it, and renames it over the old file.
-func (j job) replaceAtomically(ctx context.Context, name string, old *modules.Inode, from content, w Writing,
+func (j job) replaceAtomically(ctx context.Context, name string, old *sysinfo.Inode, from content, w Writing,
 	out *Written) error {
 	temporary, err := j.writeTemp(ctx, name, from)
 	if err != nil {
@@ -186,11 +188,11 @@ func (j job) removeTemp(ctx context.Context, name string) {
 }
 
 // inheritOwnership applies the owner, group and mode in o to a new file. Unset values are copied from the old file.
-func (j job) inheritOwnership(ctx context.Context, name string, old *modules.Inode, o Ownership) error {
+func (j job) inheritOwnership(ctx context.Context, name string, old *sysinfo.Inode, o Ownership) error {
 	umask := j.disk.Umask()
 	bits := 0o666 &^ umask
 	if old != nil && !isLink(old) {
-		bits = modules.Bits(old.Mode)
+		bits = linux.ModeBits(old.Mode)
 		kept := modules.Attributes{Owner: strconv.Itoa(old.UID), Group: strconv.Itoa(old.GID)}
 		// Only root can change a file's owner, so EPERM is ignored.
 		if err := j.disk.SetAttributes(ctx, name, kept); err != nil && !errors.Is(err, syscall.EPERM) {

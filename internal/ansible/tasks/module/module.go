@@ -13,6 +13,8 @@ import (
 
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/userdb"
+	"github.com/pgrun/pgrun/internal/host/sysinfo"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -60,7 +62,7 @@ func (r *Result) Common() *Result { return r }
 type Call struct {
 	// Host acts with the privileges of User.
 	Host  modules.Host
-	User  modules.Account
+	User  userdb.Account
 	Check bool     // change nothing
 	Env   []string // NAME=value pairs from the environment keyword
 	// LoginEnv replaces the environment of this process, unless it is nil.
@@ -145,7 +147,7 @@ func (c *Call) Make(ctx context.Context, r *Result, change *modules.Change) erro
 // Proxy returns the proxy for a URL from the environment of the task or the login session, or "".
 func (c *Call) Proxy(at *url.URL) string {
 	var login []string
-	if machine, ok := c.Host.(modules.Machine); ok {
+	if machine, ok := c.Host.(sysinfo.Machine); ok {
 		login, _ = machine.Session()
 	}
 	env := map[string]string{}
@@ -171,7 +173,7 @@ func (c *Call) Proxy(at *url.URL) string {
 type Impersonator interface {
 	// As returns a host that acts as the given user (name or ID); "" means the user of this process. Files that it creates
 	// belong to that user, and commands run as that user.
-	As(ctx context.Context, user string) (modules.Host, modules.Account, error)
+	As(ctx context.Context, user string) (modules.Host, userdb.Account, error)
 }
 
 const quotedPart = `'[^']*'|"(?:[^"\\]|\\.)*"|\\.`

@@ -8,11 +8,12 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pgrun/pgrun/config"
+	"gopkg.in/yaml.v3"
+
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/base/lists"
-	"gopkg.in/yaml.v3"
+	"github.com/pgrun/pgrun/internal/base/spelling"
 )
 
 // Path is a parameter in which environment variables, ~ and ~user are expanded.
@@ -98,7 +99,7 @@ func (s Spec) decodeArgs(args *yaml.Node, d decoder) (Module, []*Fault) {
 		switch {
 		case at < 0:
 			faults = append(faults, &Fault{key, fmt.Errorf("pgrun's %s has no parameter %q%s",
-				s.Names[0], key.Value, config.DidYouMean(key.Value, s.Parameters()))})
+				s.Names[0], key.Value, spelling.DidYouMean(key.Value, s.Parameters()))})
 			continue
 		case value.IsNull(n):
 			continue

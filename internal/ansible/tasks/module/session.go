@@ -12,7 +12,8 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
-	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/internal/base/userdb"
+	"github.com/pgrun/pgrun/internal/host/sysinfo"
 )
 
 // Environ is a set of environment variables.
@@ -32,7 +33,7 @@ func (v Environ) List() []string {
 }
 
 func (c *Call) loginSession() (env []string, dir string) {
-	if machine, ok := c.Host.(modules.Machine); ok {
+	if machine, ok := c.Host.(sysinfo.Machine); ok {
 		return machine.Session()
 	}
 	return nil, ""
@@ -78,7 +79,7 @@ func (c *Call) AbsolutePath(ctx context.Context, name Path) string {
 
 // Dial connects as the task's user.
 func (c *Call) Dial(ctx context.Context, network, address string) (net.Conn, error) {
-	machine, ok := c.Host.(modules.Machine)
+	machine, ok := c.Host.(sysinfo.Machine)
 	if !ok {
 		return nil, errors.New("pgrun makes connections only from machines that run Linux")
 	}
@@ -116,7 +117,7 @@ func (c *Call) findHome(ctx context.Context, user string) string {
 	if user == "" {
 		return c.Environment()["HOME"]
 	}
-	accounts, _ := modules.Accounts(ctx, c.Host) // on error the path is not expanded
+	accounts, _ := userdb.ReadAccounts(ctx, c.Host) // on error the path is not expanded
 	for _, account := range accounts {
 		if account.Name == user {
 			return account.Home

@@ -11,10 +11,11 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
+	"github.com/pgrun/pgrun/internal/base/redact"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/wildcard"
 )
 
 // A host that computes the name of a file may ask for any path, and a compromised one will. This file decides what it
@@ -40,7 +41,7 @@ func (r *taskScan) addAsked(files variables.Files, dir, pattern string, guesses 
 	guesses = slices.Clip(guesses)
 	ending := "*" + strings.TrimLeft(filepath.Clean(pattern), "~./")
 	for _, path := range r.asked[r.task.ID] {
-		if !slices.Contains(guesses, path) && config.Glob(ending, path) && r.mayHave(files, dir, path) {
+		if !slices.Contains(guesses, path) && wildcard.Match(ending, path) && r.mayHave(files, dir, path) {
 			guesses = append(guesses, path)
 		}
 	}
@@ -94,7 +95,7 @@ func (r *taskScan) isHarmless(path string, isInput, evaluated bool) bool {
 		return false
 	case r.changes > 0 && info.ModTime().After(r.began):
 		return true
-	case evaluated, isInput, info.Mode()&0o004 == 0, config.SoundsSecret(info.Name()):
+	case evaluated, isInput, info.Mode()&0o004 == 0, redact.SoundsSecret(info.Name()):
 		return false
 	}
 	return info.IsDir() || !r.looksSecret(path)
@@ -108,7 +109,7 @@ func (r *taskScan) looksSecret(path string) bool {
 		return true
 	}
 	return vaulted || bytes.Contains(content, []byte("PRIVATE KEY")) ||
-		utf8.Valid(content) && config.Revealing(content) > 0
+		utf8.Valid(content) && redact.Revealing(content) > 0
 }
 
 // TrustResult records the paths in the result of a task that was delegated to the controller.

@@ -6,11 +6,11 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/spelling"
 	"github.com/pgrun/pgrun/inventory"
 )
 
@@ -41,7 +41,7 @@ func (r *taskScan) checkDelegate(f tasks.Frame, to *yaml.Node) {
 		r.Inventory.Host(to.Value) == nil && !r.uncertain {
 		known := lists.Map(r.Inventory.Hosts, func(h *inventory.Host) string { return h.Name })
 		r.Library.Problems.Add(r.Library.Files.Pos(f.DelegateTo), "", "delegate_to: the inventory has no host %q%s",
-			to.Value, config.Suggest(to.Value, known))
+			to.Value, spelling.Suggest(to.Value, known))
 	}
 }
 

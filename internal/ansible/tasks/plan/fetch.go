@@ -14,11 +14,11 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/wildcard"
 )
 
 // destination is where a fetch task may write.
@@ -37,7 +37,7 @@ func (d destination) allows(name string) bool {
 		return false
 	}
 	return slices.EqualFunc(want, have, func(pattern, part string) bool {
-		return pattern == part || strings.Contains(pattern, "*") && config.Glob(pattern, part)
+		return pattern == part || strings.Contains(pattern, "*") && wildcard.Match(pattern, part)
 	})
 }
 

@@ -8,13 +8,13 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/taskload"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/redact"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
@@ -146,7 +146,7 @@ func (p *Planner) renderUnlessSecret(s *variables.Scope, names []string, all boo
 	s.Source = nil
 	s.Special = func(name string) (*yaml.Node, error) {
 		written, _ := s.Defined(name)
-		if written != nil && (p.Library.Files.Vaulted(written) || config.SoundsSecret(name)) {
+		if written != nil && (p.Library.Files.Vaulted(written) || redact.SoundsSecret(name)) {
 			return nil, ErrNotNamed
 		}
 		return nil, nil
@@ -169,7 +169,7 @@ func (p *Planner) renderUnlessSecret(s *variables.Scope, names []string, all boo
 // hasSecretKey finds a password in plain text, as in a section of pgrun's roles.
 func hasSecretKey(n *yaml.Node) bool {
 	for key := range value.Pairs(n) {
-		if config.SoundsSecret(key.Value) {
+		if redact.SoundsSecret(key.Value) {
 			return true
 		}
 	}

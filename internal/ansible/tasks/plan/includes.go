@@ -10,6 +10,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/base/osfile"
+	"github.com/pgrun/pgrun/internal/base/wildcard"
 )
 
 // loadLeniently calls read to load a file. If exact is false, the file name is a template and the task might never use
@@ -131,7 +132,7 @@ func (r *taskScan) possibleRoles(f tasks.Frame) []*tasks.RoleArgs {
 	pattern, _ := r.resolveArgument(f, "name", "role")
 	from, exact := r.resolveArgument(f, "tasks_from")
 	for _, name := range r.source.RoleNames(f) {
-		if !config.Glob(pattern, name) {
+		if !wildcard.Match(pattern, name) {
 			continue
 		}
 		if exact {
@@ -141,7 +142,7 @@ func (r *taskScan) possibleRoles(f tasks.Frame) []*tasks.RoleArgs {
 		paths, _ := filepath.Glob(filepath.Join(r.source.Folder(name), "tasks", "*")) // the pattern is valid
 		for _, path := range slices.DeleteFunc(paths, func(path string) bool { return !isYAML(path) }) {
 			for _, file := range []string{filepath.Base(path), strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))} {
-				if config.Glob(from, file) {
+				if wildcard.Match(from, file) {
 					all = append(all, &tasks.RoleArgs{Name: name, TasksFrom: file})
 				}
 			}

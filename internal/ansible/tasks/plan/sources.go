@@ -16,6 +16,8 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/variables"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/osfile"
+	"github.com/pgrun/pgrun/internal/base/shellwords"
+	"github.com/pgrun/pgrun/internal/base/wildcard"
 )
 
 // maxGuesses limits how many strings are tried as names for first_found, because each is tried in combination with
@@ -33,7 +35,7 @@ func (r *taskScan) scanSources(f tasks.Frame, uncertain bool) {
 		return
 	}
 	name, known := r.resolveArgument(f, spec.Source)
-	if words, _ := config.Words(name); spec.FreeForm == spec.Source && len(words) > 0 {
+	if words, _ := shellwords.Split(name); spec.FreeForm == spec.Source && len(words) > 0 {
 		name, known = words[0], known || !strings.Contains(words[0], "*")
 	}
 	for _, path := range r.resolvePaths(f, name, known, uncertain || !exact) {
@@ -81,7 +83,7 @@ func (r *taskScan) matchFiles(files variables.Files, dir, pattern string) []stri
 		top := filepath.Join(base, dir)
 		_ = filepath.WalkDir(top, func(path string, entry fs.DirEntry, _ error) error { // most bases lack this directory
 			if below, is := strings.CutPrefix(path, top+"/"); is && !strings.HasPrefix(entry.Name(), ".") &&
-				config.Glob(pattern, below) {
+				wildcard.Match(pattern, below) {
 				paths = append(paths, path)
 			}
 			return nil
@@ -266,7 +268,7 @@ func (r *taskScan) scanComputedTerm(s *staticScope, plugin, pattern string) {
 func (r *taskScan) scanMatchingVars(s *staticScope, pattern string) {
 	for _, layer := range r.listPossibleLayers(s) {
 		for key := range value.Pairs(layer) {
-			if (strings.Trim(pattern, "*") != "" || r.isAssigned(key.Value)) && config.Glob(pattern, key.Value) {
+			if (strings.Trim(pattern, "*") != "" || r.isAssigned(key.Value)) && wildcard.Match(pattern, key.Value) {
 				r.scanVariable(value.Path{key.Value})
 			}
 		}

@@ -24,6 +24,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
+	"github.com/pgrun/pgrun/internal/base/redact"
 )
 
 // Small files are sent in the bundle, which saves a round trip each. The host fetches a larger file only if its own
@@ -119,7 +120,7 @@ func (w *walker) Getenv(name string) (string, bool) {
 	if set {
 		w.supplies.Env[name] = text
 	}
-	if config.SoundsSecret(name) {
+	if redact.SoundsSecret(name) {
 		w.maskSecret(text)
 	}
 	return text, set

@@ -16,6 +16,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
+	"github.com/pgrun/pgrun/internal/base/userdb"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -77,7 +78,7 @@ func (s *step) unlessNoLog(callback func(string)) func(string) {
 
 func (s *step) newCall(ctx context.Context, scope *variables.Scope) (*module.Call, error) {
 	call := &module.Call{
-		Host: s.Engine.Host, User: modules.Account{Name: "root", Home: "/root"},
+		Host: s.Engine.Host, User: userdb.Account{Name: "root", Home: "/root"},
 		Sources: sources{s, scope}, Controller: controller{s}, Hide: s.Engine.Mask.Add,
 		Warn: s.unlessNoLog(func(what string) {
 			s.warnings = append(s.warnings, what)

@@ -17,6 +17,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/host/procfs"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -122,7 +123,7 @@ func (s *step) beginReboot(ctx context.Context, call *module.Call, args *tasks.R
 	if call.User.UID != 0 {
 		return errors.New("only root can reboot: set become: true on the task")
 	}
-	id, err := modules.ReadBootID(ctx, s.Engine.Host)
+	id, err := procfs.ReadBootID(ctx, s.Engine.Host)
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -128,7 +129,7 @@ func failureMessage(o tasks.Outcome) string {
 func outputTail(result *yaml.Node) string {
 	for _, stream := range []string{"stderr", "stdout"} {
 		if text := resultField(result, stream); strings.TrimSpace(text) != "" {
-			return modules.LastLines(text, outputLines)
+			return quote.LastLines(text, outputLines)
 		}
 	}
 	return ""

@@ -13,8 +13,8 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/host/procfs"
 	"github.com/pgrun/pgrun/internal/run/engine"
-	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -87,7 +87,7 @@ func (r *Runner) Run(ctx context.Context, body []byte) ([]byte, *runner.Failure)
 		return nil, r.Engine.Failure(err)
 	}
 	if bundle.AsksBootID {
-		id, err := modules.ReadBootID(ctx, r.Engine.Host)
+		id, err := procfs.ReadBootID(ctx, r.Engine.Host)
 		return []byte(id), r.Engine.Failure(err)
 	}
 	p := r.newPlay(bundle)

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/userdb"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -17,7 +18,7 @@ var (
 
 // sessionUmask returns the umask that PAM sets for a user's session, because Ansible runs its modules in such a
 // session. On Debian 13 the umask is 002 if the user and its group have the same name, as with postgres.
-func sessionUmask(ctx context.Context, r modules.Reader, user modules.Account) int {
+func sessionUmask(ctx context.Context, r modules.Reader, user userdb.Account) int {
 	mask := 0o022
 	pam, _ := r.ReadFile(ctx, "/etc/pam.d/common-session", 0) // a missing file sets nothing
 	defs, _ := r.ReadFile(ctx, "/etc/login.defs", 0)
@@ -34,8 +35,8 @@ func sessionUmask(ctx context.Context, r modules.Reader, user modules.Account) i
 	if user.UID == 0 || !userGroups.Match(defs) {
 		return mask
 	}
-	groups, _ := modules.AccountGroups(ctx, r)
-	if slices.ContainsFunc(groups, func(g modules.AccountGroup) bool { return g.GID == user.GID && g.Name == user.Name }) {
+	groups, _ := userdb.ReadGroups(ctx, r)
+	if slices.ContainsFunc(groups, func(g userdb.Group) bool { return g.GID == user.GID && g.Name == user.Name }) {
 		mask = mask&^0o070 | mask>>3&0o070
 	}
 	return mask

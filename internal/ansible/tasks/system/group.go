@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
-	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/internal/base/userdb"
 )
 
 type group struct {
@@ -52,15 +52,15 @@ func (m *group) Run(ctx context.Context, c *module.Call) (module.Outcome, error)
 	return r, err
 }
 
-func (m *group) find(ctx context.Context, c *module.Call) (*modules.AccountGroup, error) {
-	groups, err := modules.AccountGroups(ctx, c.Host)
-	if at := slices.IndexFunc(groups, func(g modules.AccountGroup) bool { return g.Name == m.Name }); at >= 0 {
+func (m *group) find(ctx context.Context, c *module.Call) (*userdb.Group, error) {
+	groups, err := userdb.ReadGroups(ctx, c.Host)
+	if at := slices.IndexFunc(groups, func(g userdb.Group) bool { return g.Name == m.Name }); at >= 0 {
 		return &groups[at], nil
 	}
 	return nil, err
 }
 
-func (m *group) planCommand(have *modules.AccountGroup) (why string, argv []string) {
+func (m *group) planCommand(have *userdb.Group) (why string, argv []string) {
 	number := appendIf(appendIf(nil, m.GID != nil, "--gid", formatOptional(m.GID, strconv.Itoa)), m.NonUnique,
 		"--non-unique")
 	switch {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
@@ -63,7 +64,7 @@ func (m *sysctl) Run(ctx context.Context, c *module.Call) (module.Outcome, error
 	if err != nil {
 		return nil, err
 	}
-	live, _ := modules.ReadText(ctx, c.Host, modules.SysctlPath(m.Name)) // an unreadable value counts as different
+	live, _ := modules.ReadText(ctx, c.Host, linux.SysctlPath(m.Name)) // an unreadable value counts as different
 	drifts := m.State == present && !slices.Equal(strings.Fields(live), strings.Fields(m.wantedValue()))
 	// Set the live value first, so that a value that the kernel rejects is not saved in the file.
 	if drifts && m.Set {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/userdb"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 )
@@ -28,7 +29,7 @@ func runTask(t *testing.T, h modules.Host, task string, check bool, env ...strin
 		return nil, err
 	}
 	return m.Run(t.Context(), &module.Call{
-		Host: h, User: modules.Account{Name: "root", Home: "/root"}, Check: check, Env: env,
+		Host: h, User: userdb.Account{Name: "root", Home: "/root"}, Check: check, Env: env,
 		Warn: func(string) {}, Hide: func(...string) {},
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/userdb"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -203,7 +204,7 @@ func findAccount(ctx context.Context, r modules.Reader, name string) (*accountRe
 	if err != nil {
 		return nil, err
 	}
-	for _, a := range modules.ParsePasswd([]byte(strings.Join(line, ":"))) {
+	for _, a := range userdb.ParsePasswd([]byte(strings.Join(line, ":"))) {
 		return &accountResult{a.UID, a.GID, line[4], a.Home, a.Shell}, nil
 	}
 	return nil, nil

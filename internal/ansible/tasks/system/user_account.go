@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/base/userdb"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -21,7 +22,7 @@ const (
 // ensureAccount creates the user, or updates the attributes that differ. The argument "have" is the current account, or
 // nil for a new user.
 func (m *user) ensureAccount(ctx context.Context, c *module.Call, r *userResult, have *accountResult) error {
-	groups, err := modules.AccountGroups(ctx, c.Host)
+	groups, err := userdb.ReadGroups(ctx, c.Host)
 	if err != nil {
 		return err
 	}
@@ -48,14 +49,14 @@ func (m *user) ensureAccount(ctx context.Context, c *module.Call, r *userResult,
 }
 
 // resolveGroups returns the ID of the primary group, and the names of the supplementary groups.
-func (m *user) resolveGroups(groups []modules.AccountGroup) (primary int, others []string, err error) {
+func (m *user) resolveGroups(groups []userdb.Group) (primary int, others []string, err error) {
 	wanted := []string{m.Group}
 	if m.Groups != nil {
 		wanted = append(wanted, strings.Split(strings.Join(*m.Groups, ","), ",")...)
 	}
 	for i, name := range wanted {
 		name = strings.TrimSpace(name)
-		at := slices.IndexFunc(groups, func(g modules.AccountGroup) bool {
+		at := slices.IndexFunc(groups, func(g userdb.Group) bool {
 			return g.Name == name || strconv.Itoa(g.GID) == name
 		})
 		switch {
@@ -73,9 +74,9 @@ func (m *user) resolveGroups(groups []modules.AccountGroup) (primary int, others
 	return primary, others, nil
 }
 
-func (m *user) useraddArgv(groups []modules.AccountGroup, others []string) []string {
+func (m *user) useraddArgv(groups []userdb.Group, others []string) []string {
 	argv := append([]string{"useradd"}, m.passwdOptions(nil)...)
-	taken := slices.ContainsFunc(groups, func(g modules.AccountGroup) bool { return g.Name == m.Name })
+	taken := slices.ContainsFunc(groups, func(g userdb.Group) bool { return g.Name == m.Name })
 	argv = appendIf(argv, m.Group != "", "--gid", m.Group)
 	argv = appendIf(argv, m.Group == "" && taken, "--no-user-group")
 	argv = appendIf(argv, len(others) > 0, "--groups", strings.Join(others, ","))
@@ -111,8 +112,8 @@ func (m *user) passwdOptions(have *accountResult) []string {
 }
 
 // groupOptions returns usermod's options for the supplementary groups.
-func (m *user) groupOptions(groups []modules.AccountGroup, wanted []string) []string {
-	differs := slices.ContainsFunc(groups, func(g modules.AccountGroup) bool {
+func (m *user) groupOptions(groups []userdb.Group, wanted []string) []string {
+	differs := slices.ContainsFunc(groups, func(g userdb.Group) bool {
 		is, should := slices.Contains(g.Members, m.Name), slices.Contains(wanted, g.Name)
 		return is != should && (should || !m.Append)
 	})

@@ -7,10 +7,10 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/argspec"
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/spelling"
 )
 
 // loadArgumentSpecs returns a role's specs by the names of their task files, or nil.
@@ -44,7 +44,7 @@ func (p *Play) newValidation(by *tasks.Task, a *tasks.RoleArgs, f tasks.Frame) [
 		// The vars of an include are no parameters to Ansible, and need not be options.
 		if names := argspec.Names(options); by.Module == "" && !slices.Contains(names, key.Value) {
 			p.addUnsupported(key, fmt.Sprintf("the argument spec of the role %s has no option %q%s: put other variables "+
-				"under vars", f.Role().FullName(), key.Value, config.DidYouMean(key.Value, names)))
+				"under vars", f.Role().FullName(), key.Value, spelling.DidYouMean(key.Value, names)))
 		}
 	}
 	return []*tasks.Task{t}

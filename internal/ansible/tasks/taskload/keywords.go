@@ -5,14 +5,14 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pgrun/pgrun/config"
+	"gopkg.in/yaml.v3"
+
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
-	"gopkg.in/yaml.v3"
-
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/spelling"
 )
 
 var identifier = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
@@ -119,7 +119,7 @@ func (p *Play) parseModuleDefaults(n *yaml.Node) *yaml.Node {
 			name = spec.Names[0]
 		} else if name != tasks.GroupPostgreSQL {
 			p.Problems.Warn(p.Files.Pos(key), "module_defaults", "pgrun has no module %q%s", name,
-				config.Suggest(name, p.Catalog.Names()))
+				spelling.Suggest(name, p.Catalog.Names()))
 		}
 		if !value.IsMap(args) {
 			p.addUnsupported(args, "module_defaults: write the parameters as a mapping, whose values may be templates")
@@ -257,7 +257,7 @@ func (p *Play) parseLoopControl(loop *tasks.Loop, control *yaml.Node) {
 			loop.Extended = tasks.Yes(p.parseStaticBool(n, key.Value))
 		default:
 			known := []string{"loop_var", "index_var", "label", "pause", "extended"}
-			p.addProblem(key, "loop_control: unknown key %q%s", key.Value, config.DidYouMean(key.Value, known))
+			p.addProblem(key, "loop_control: unknown key %q%s", key.Value, spelling.DidYouMean(key.Value, known))
 		}
 	}
 }

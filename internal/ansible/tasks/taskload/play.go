@@ -8,10 +8,12 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
+	"github.com/pgrun/pgrun/internal/base/spelling"
+	"github.com/pgrun/pgrun/internal/base/wildcard"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
 // Play holds the tasks of a play. It can load more later, because the name of an included file may depend on the host.
@@ -192,7 +194,7 @@ func (p *Play) renderEarly(n *yaml.Node, f tasks.Frame) (*yaml.Node, error) {
 func (p *Play) Sets(name string) *yaml.Node {
 	for _, id := range p.Vars {
 		if layer := p.Layer(id); layer != nil {
-			if key, _ := config.Get(layer, name); key != nil {
+			if key, _ := yamlnode.Get(layer, name); key != nil {
 				return key
 			}
 		}
@@ -234,7 +236,7 @@ func (p *Play) checkNotified() {
 	})
 	for _, n := range p.notified {
 		if !open && !value.IsTemplate(n) && !slices.Contains(names, n.Value) {
-			p.addProblem(n, "notify: the play has no handler %q%s", n.Value, config.Suggest(n.Value, names))
+			p.addProblem(n, "notify: the play has no handler %q%s", n.Value, spelling.Suggest(n.Value, names))
 		}
 	}
 }
@@ -253,7 +255,7 @@ func (p *Play) SkipUntil(pattern string) (found bool) {
 	tasks.Each(p.Root.Block, tasks.Frame{}, func(t *tasks.Task, f tasks.Frame) {
 		name := cmp.Or(t.Name, value.Text(t.Module)).Value
 		for _, name := range []string{name, f.Role().FullName() + " : " + name} {
-			found = found || name == pattern || config.Glob(pattern, name)
+			found = found || name == pattern || wildcard.Match(pattern, name)
 		}
 		if !found && t.ID > p.lastSetupID {
 			*t = tasks.Task{ID: t.ID}

@@ -7,6 +7,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
+	"github.com/pgrun/pgrun/internal/base/inputfile"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 )
 
@@ -48,7 +49,7 @@ func listPlugins(path, kind string) (names []string) {
 	case kind == "module" || kind == "lookup":
 		return []string{name}
 	}
-	source, _ := config.ReadFile(path) // Ansible could not load it either
+	source, _ := inputfile.ReadText(path) // Ansible could not load it either
 	for _, text := range []string{pluginTable.FindString(string(source)), string(source)} {
 		for _, match := range pluginName.FindAllStringSubmatch(text, -1) {
 			names = append(names, match[1]+match[2])

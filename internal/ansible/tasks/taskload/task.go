@@ -8,9 +8,9 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/spelling"
 )
 
 func (p *Play) newTask(n *yaml.Node, f tasks.Frame) *tasks.Task {
@@ -105,7 +105,7 @@ func (p *Play) reportUnknownKey(key *yaml.Node, lacks string, known []string) {
 		p.addUnsupported(key, fmt.Sprintf("pgrun has no module %q: %s", key.Value, instead))
 		return
 	}
-	hint := config.Suggest(short, known)
+	hint := spelling.Suggest(short, known)
 	hint = cmp.Or(hint, ": docs/ansible.md lists what is supported")
 	p.addUnsupported(key, fmt.Sprintf("%s %q%s", lacks, key.Value, hint))
 }

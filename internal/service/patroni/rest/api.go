@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/neterr"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
@@ -109,7 +110,7 @@ func (a API) getJSON(ctx context.Context, r modules.Reader, path string, into an
 // Insist retries a request once if it timed out, since a busy member may miss a deadline.
 func Insist(ask func() error) error {
 	err := ask()
-	if late := (*modules.NoAnswerError)(nil); errors.As(err, &late) {
+	if late := (*neterr.NoAnswerError)(nil); errors.As(err, &late) {
 		return ask()
 	}
 	return err

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -50,7 +50,7 @@ func Of(v *runner.View) Client { return Client{Stanza: v.Cluster, Suffix: v.Suff
 // User returns the OS user that runs pgBackRest. Its group has the same name.
 func (c Client) User() string {
 	if c.Suffix == "" {
-		return postgres.Superuser
+		return pgusers.Superuser
 	}
 	return "pgbackrest" + c.Suffix
 }

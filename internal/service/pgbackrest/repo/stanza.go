@@ -11,6 +11,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/runner"
@@ -126,11 +127,11 @@ func (b Backup) RefuseOldReader(ctx context.Context, r modules.Reader) error {
 	if err != nil {
 		return err
 	}
-	if !apt.Older(version, "2.46") {
+	if !versions.Older(version, "2.46") {
 		return nil
 	}
 	return runner.Refusing("the backup %s is block incremental, which pgBackRest %s cannot read", b.Label,
-		apt.Upstream(version)).
+		versions.Upstream(version)).
 		Next("install pgBackRest 2.55 or later on this cluster's hosts, for example from the source pgdg")
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/runner"
@@ -18,7 +19,7 @@ var complaint = regexp.MustCompile(`(?m)^(?:[-\d]+ [:.\d]+ )?(?:P\d+)? *(?:WARN|
 
 // RefuseUnknown lets the host's pgBackRest parse a configuration, without writing it. A warning counts too, since
 // pgBackRest ignores an unknown option in a file.
-func (s *Sections) RefuseUnknown(ctx context.Context, t *runner.Target, text string) error {
+func (s Sections) RefuseUnknown(ctx context.Context, t *runner.Target, text string) error {
 	const step = "pgBackRest accepts pgbackrest.options"
 	commands := s.listCommands()
 	if len(commands) == 0 {
@@ -42,22 +43,23 @@ func (s *Sections) RefuseUnknown(ctx context.Context, t *runner.Target, text str
 	if len(faults) == 0 {
 		return nil
 	}
-	return runner.Refusing("pgBackRest %s on %s does not accept pgbackrest.options", apt.Upstream(version), t.Host.Name).
+	return runner.Refusing("pgBackRest %s on %s does not accept pgbackrest.options", versions.Upstream(version),
+		t.Host.Name).
 		Because("%s", strings.Join(faults, "; ")).Next("correct the inventory").
 		Next("to list the options of a command, use `sudo pgbackrest help COMMAND` on %s", t.Host.Name)
 }
 
 // listCommands returns the commands that the options may reach. Each checks only the values of its own options.
-func (s *Sections) listCommands() []string {
+func (s Sections) listCommands() []string {
 	list := s.list()
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.byName())), func(command string) bool {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(s)), func(command string) bool {
 		return command == global || !slices.ContainsFunc(list, func(o option) bool { return o.reaches(command) })
 	})
 }
 
 func (o option) reaches(command string) bool { return o.section == global || o.section == command }
 
-func (s *Sections) findFaults(ctx context.Context, o *runner.Observer, commands []string, text string,
+func (s Sections) findFaults(ctx context.Context, o *runner.Observer, commands []string, text string,
 ) (faults []string, _ error) {
 	for _, command := range commands {
 		argv := []string{"pgbackrest", "help", command, "--config=/dev/stdin"}
@@ -86,7 +88,7 @@ func (s *Sections) findFaults(ctx context.Context, o *runner.Observer, commands 
 var quotedRepo = regexp.MustCompile(`'repo\d+-`)
 
 // locateFault puts the inventory's key before a message of pgBackRest.
-func (s *Sections) locateFault(command, message string) string {
+func (s Sections) locateFault(command, message string) string {
 	message = quotedRepo.ReplaceAllString(strings.TrimPrefix(message, "configuration file contains "), "'repo-")
 	key, first := "options", len(message)
 	for _, o := range s.list() {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -19,7 +20,7 @@ func AllowDamage(ctx context.Context, r modules.Reader, backups ...repo.Backup) 
 	if err != nil {
 		return nil, err
 	}
-	if apt.Older(version, "2.60") {
+	if versions.Older(version, "2.60") {
 		return nil, nil
 	}
 	return []string{"--no-checksum-page-error"}, nil

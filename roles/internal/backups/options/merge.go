@@ -28,7 +28,7 @@ func (f *file) findOrAdd(name string) *section {
 }
 
 // Merge returns a configuration of pgrun's with the options in place of its defaults, and each section once.
-func (s *Sections) Merge(text string, isGuest bool) string {
+func (s Sections) Merge(text string, isGuest bool) string {
 	parts := strings.Split(text, "\n[")
 	f := file{parseSection(parts[len(parts)-1])}
 	for _, part := range parts[1 : len(parts)-1] {
@@ -63,7 +63,7 @@ func parseSection(text string) *section {
 }
 
 // listFor returns the options with the names and sections that they have in a configuration.
-func (s *Sections) listFor(text string, isGuest bool) (list []option) {
+func (s Sections) listFor(text string, isGuest bool) (list []option) {
 	for _, o := range s.list() {
 		if o.section != global {
 			o.section = global + ":" + o.section

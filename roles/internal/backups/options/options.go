@@ -15,28 +15,8 @@ import (
 
 const global = "global"
 
-// Sections has the options as the inventory gives them. A value is a scalar, a secret or a list. A nil *Sections has
-// none.
-type Sections struct {
-	// For every command that has the option.
-	Global map[string]any `yaml:"global"`
-	// For backups, and the expiry after each.
-	Backup map[string]any `yaml:"backup"`
-	// For restores, restore tests, copies and new replicas.
-	Restore map[string]any `yaml:"restore"`
-	// For archiving WAL.
-	ArchivePush map[string]any `yaml:"archive-push"`
-	// For reading WAL from the archive.
-	ArchiveGet map[string]any `yaml:"archive-get"`
-	// For the test that WAL arrives.
-	Check map[string]any `yaml:"check"`
-	// For backup-expire.yml.
-	Expire map[string]any `yaml:"expire"`
-	// For `pgbackrest verify`, which pgrun does not run.
-	Verify map[string]any `yaml:"verify"`
-	// For the TLS server.
-	Server map[string]any `yaml:"server"`
-}
+// Sections has the options as the inventory gives them, by command and name. A value is a scalar, a secret or a list.
+type Sections map[string]map[string]any
 
 // option is one entry of a section. Each value is a line of the configuration.
 type option struct {
@@ -51,22 +31,11 @@ type value struct {
 
 func (o option) key() string { return "options." + o.section + "." + o.name }
 
-func (s *Sections) byName() map[string]map[string]any {
-	if s == nil {
-		return nil
-	}
-	return map[string]map[string]any{
-		global: s.Global, "backup": s.Backup, "restore": s.Restore, "archive-push": s.ArchivePush,
-		"archive-get": s.ArchiveGet, "check": s.Check, "expire": s.Expire, "verify": s.Verify, "server": s.Server,
-	}
-}
-
 // list returns the options in a fixed order. One that is null is left out, so a host can undo its group's.
-func (s *Sections) list() (list []option) {
-	sections := s.byName()
-	for _, section := range slices.Sorted(maps.Keys(sections)) {
-		for _, name := range slices.Sorted(maps.Keys(sections[section])) {
-			given, o := sections[section][name], option{section: section, name: name}
+func (s Sections) list() (list []option) {
+	for _, section := range slices.Sorted(maps.Keys(s)) {
+		for _, name := range slices.Sorted(maps.Keys(s[section])) {
+			given, o := s[section][name], option{section: section, name: name}
 			items, isList := given.([]any)
 			if !isList && given != nil {
 				items = []any{given}
@@ -100,7 +69,7 @@ func convertValue(given any) value {
 }
 
 // Find returns the value that an option has for a command, or "".
-func (s *Sections) Find(command, name string) (text string) {
+func (s Sections) Find(command, name string) (text string) {
 	for _, o := range s.list() {
 		if o.name == name && (o.section == command || o.section == global && text == "") {
 			text = o.values[0].text
@@ -110,7 +79,7 @@ func (s *Sections) Find(command, name string) (text string) {
 }
 
 // FindProcesses returns a command's process-max, or 0.
-func (s *Sections) FindProcesses(command string) int {
+func (s Sections) FindProcesses(command string) int {
 	count, _ := strconv.Atoi(s.Find(command, "process-max"))
 	return count
 }
@@ -128,20 +97,3 @@ func ChooseRestoreProcesses(v *runner.View, automatic int) int {
 
 // KeepDiff is the option that limits the number of differential backups.
 const KeepDiff = "repo-retention-diff"
-
-// WithKeepDiff returns a copy that keeps so many differential backups, or all for 0.
-func (s *Sections) WithKeepDiff(count int) *Sections {
-	var changed Sections
-	if s != nil {
-		changed = *s
-	}
-	changed.Global, changed.Backup = maps.Clone(changed.Global), maps.Clone(changed.Backup)
-	delete(changed.Global, KeepDiff)
-	delete(changed.Backup, KeepDiff)
-	if count > 0 {
-		own := map[string]any{KeepDiff: count}
-		maps.Copy(own, changed.Backup)
-		changed.Backup = own
-	}
-	return &changed
-}

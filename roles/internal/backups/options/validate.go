@@ -50,7 +50,7 @@ func explainOwned(name string) string {
 }
 
 // Validate reports what is wrong with any version of pgBackRest.
-func (s *Sections) Validate(v *runner.View) {
+func (s Sections) Validate(v *runner.View) {
 	for _, o := range s.list() {
 		if fault := cmp.Or(o.judgeName(), o.judgeForm(), o.judgeValue()); fault != "" {
 			v.Problem(o.key(), "%s", fault)
@@ -59,7 +59,7 @@ func (s *Sections) Validate(v *runner.View) {
 }
 
 // ValidateSecrets reports secrets that do not fit on a line of the configuration.
-func (s *Sections) ValidateSecrets(v *runner.View) {
+func (s Sections) ValidateSecrets(v *runner.View) {
 	for _, o := range s.list() {
 		if slices.ContainsFunc(o.values, func(v value) bool { return v.isSecret && !isOneLine(v.text) }) {
 			v.Problem(o.key(), notOneLine)

@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/internal/host/diskfree"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/roles/internal/state/restorestate"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -43,7 +44,7 @@ const maxOldDataAge = 7 * 24 * time.Hour
 func FindLeftovers(ctx context.Context, o *runner.Observer) (faults []runner.Finding, err error) {
 	pg, major := runner.Section[*postgres.Role](o.View), runner.Section[*cluster.Role](o.View).PostgresVersion
 	paths := pg.Paths(major, o.Cluster)
-	used, err := postgres.TablespacesOf(ctx, o, paths.Data)
+	used, err := storage.TablespacesOf(ctx, o, paths.Data)
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/modules"
@@ -121,7 +122,7 @@ func AddProgress(ctx context.Context, o *runner.Observer, status *runner.Status)
 		return
 	}
 	read := g.ReadReplay
-	if unit.Name == modules.UnitName(CopyUnit) {
+	if unit.Name == linux.UnitName(CopyUnit) {
 		read = g.ReadCopy
 	} else if work, _ := g.server.ReadRecovery(ctx, o); work.Kind == pggauge.Idle {
 		return

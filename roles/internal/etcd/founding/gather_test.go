@@ -5,7 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/pgrun/pgrun/roles/etcd/api/etcdtest"
+	"github.com/pgrun/pgrun/internal/service/etcd/etcdtest"
 )
 
 // A restarting member briefly returns an empty member list, like a member of a new cluster. A host without data would

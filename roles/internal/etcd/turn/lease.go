@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 )
 
 // lease is the etcd lease under which a host queues for and holds the maintenance lock.

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 )
 
 // queue manages the lock key and the keys of the hosts that wait for it. Other versions of pgrun use the same keys.

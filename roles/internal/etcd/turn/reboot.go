@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/guard/groups"
-	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/runner"
 )
 

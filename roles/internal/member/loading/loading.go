@@ -17,6 +17,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
+	"github.com/pgrun/pgrun/roles/internal/postgres/pgserver"
 	"github.com/pgrun/pgrun/roles/internal/reload"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
@@ -68,7 +69,7 @@ func parseConfig(text []byte) (f configFile, err error) {
 type serverState struct {
 	Loaded   float64          `json:"loaded"`
 	BadRules []badRule        `json:"bad_rules"`
-	Entries  []postgres.Entry `json:"entries"` // those for TLS, and invalid ones
+	Entries  []pgserver.Entry `json:"entries"` // those for TLS, and invalid ones
 }
 
 type badRule struct {

@@ -9,6 +9,7 @@ import (
 	"github.com/pgrun/pgrun/internal/pg/scram"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
+	"github.com/pgrun/pgrun/roles/internal/postgres/pgserver"
 	"github.com/pgrun/pgrun/roles/internal/reload"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
@@ -45,12 +46,12 @@ func TestManualEditsAreNoRejection(t *testing.T) {
 	}
 	state := serverState{
 		BadRules: []badRule{{Line: 3, Text: "manual", Error: "invalid"}, {Line: 4, Text: "own", Error: "invalid"}},
-		Entries:  []postgres.Entry{{Name: "ssl", Text: "on"}, {Name: "work_mem", Text: "much", Error: "invalid"}},
+		Entries:  []pgserver.Entry{{Name: "ssl", Text: "on"}, {Name: "work_mem", Text: "much", Error: "invalid"}},
 	}
 	if got := state.listOwnErrors(file); len(got) != 1 || !strings.Contains(got[0], "line 4") || !state.hasOwnTLS(file) {
 		t.Errorf("got %q, own TLS: %t", got, state.hasOwnTLS(file))
 	}
-	state.Entries = append(state.Entries, postgres.Entry{Name: "ssl_ciphers", Text: "manual"})
+	state.Entries = append(state.Entries, pgserver.Entry{Name: "ssl_ciphers", Text: "manual"})
 	if state.hasOwnTLS(file) {
 		t.Error("a manual TLS setting counts as the inventory's")
 	}

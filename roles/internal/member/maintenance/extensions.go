@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/census"
@@ -75,7 +76,7 @@ func listDroppedFiles(ctx context.Context, h modules.Host, name, version string)
 	if err != nil {
 		return nil, err
 	}
-	prefix := strings.TrimSuffix(apt.ArchiveName(name, version, ""), ".deb")
+	prefix := strings.TrimSuffix(versions.ArchiveName(name, version, ""), ".deb")
 	i := slices.IndexFunc(archives, func(file string) bool { return strings.HasPrefix(file, prefix) })
 	if i < 0 { // apt does not cache packages from a local directory
 		return nil, nil

@@ -11,10 +11,11 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/spelling"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -26,7 +27,6 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/patroni/probe"
 	"github.com/pgrun/pgrun/roles/internal/status/observe"
 	"github.com/pgrun/pgrun/roles/internal/timestamp"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -94,7 +94,7 @@ func ValidMember(v *runner.View, name string) error {
 	if slices.Contains(names, name) {
 		return nil
 	}
-	return fmt.Errorf("%q is not a database host of cluster %s%s", name, v.Cluster, config.DidYouMean(name, names))
+	return fmt.Errorf("%q is not a database host of cluster %s%s", name, v.Cluster, spelling.DidYouMean(name, names))
 }
 
 func validTime(_ *runner.View, value string) error {
@@ -201,7 +201,7 @@ func (w Work) checkWritable(ctx context.Context, t *runner.Target) error {
 		}
 		return modules.Hint(health.Refuse(failed),
 			"to start HAProxy and let the role %s log in, run `pgrun site.yml`; if that does not help, "+
-				"see the statistics page of HAProxy, and run `pgrun status`", postgres.Probe)
+				"see the statistics page of HAProxy, and run `pgrun status`", pgusers.Probe)
 	}))
 }
 
@@ -375,14 +375,14 @@ var (
 )
 
 func isLoginDenied(why string) bool {
-	return deniedError.MatchString(why) || hostlog.IsLoginRejected(why, postgres.Probe)
+	return deniedError.MatchString(why) || hostlog.IsLoginRejected(why, pgusers.Probe)
 }
 
 // WhereToLook returns troubleshooting advice for a failed test write.
 func WhereToLook(why string) advice.Text {
 	var list []string
 	if isLoginDenied(why) {
-		list = append(list, "see pg_hba.conf and the role "+postgres.Probe+" on the leader, since "+
+		list = append(list, "see pg_hba.conf and the role "+pgusers.Probe+" on the leader, since "+
 			"the server was reached but rejected the login")
 	}
 	if unreachableError.MatchString(why) {

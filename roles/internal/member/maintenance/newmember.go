@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/newhost"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -54,7 +55,7 @@ func showNeededFiles(ctx context.Context, o *runner.Observer) (status runner.Sta
 // RefuseMissingFiles refuses a host without data that lacks a file which the leader's databases use. Such a member
 // would stream, get readers and be promoted like any other.
 func RefuseMissingFiles(ctx context.Context, t *runner.Target) error {
-	hasData, err := postgres.HoldsData(ctx, t, member.Server(t.View).Data)
+	hasData, err := storage.HoldsData(ctx, t, member.Server(t.View).Data)
 	if err != nil {
 		return err
 	}

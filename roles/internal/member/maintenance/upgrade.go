@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -16,6 +17,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member/handover"
 	"github.com/pgrun/pgrun/roles/internal/member/outage"
 	"github.com/pgrun/pgrun/roles/internal/patroni/health"
+	"github.com/pgrun/pgrun/roles/internal/postgres/pgserver"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -214,10 +216,10 @@ func (s software) listOutdated() []string {
 // findStale describes the programs whose running version differs from the installed one. A new package does not affect
 // a running server.
 func (s software) findStale() (patroni, server string, err error) {
-	if installed := apt.Upstream(s.packages["patroni"].Installed); installed != s.node.Patroni.Version {
+	if installed := versions.Upstream(s.packages["patroni"].Installed); installed != s.node.Patroni.Version {
 		patroni = fmt.Sprintf("Patroni %s is installed but %s is running", installed, s.node.Patroni.Version)
 	}
-	installed, err := postgres.ServerVersion(s.packages[s.server].Installed)
+	installed, err := pgserver.VersionNumber(s.packages[s.server].Installed)
 	if err != nil {
 		return "", "", err
 	}
@@ -232,9 +234,9 @@ func (s software) findStale() (patroni, server string, err error) {
 // this host. While versions are mixed, a leader switches over only to an upgraded member.
 func (s software) upgradedFilter() func(rest.Node) bool {
 	newest := func(name string) string { return cmp.Or(s.packages[name].Candidate, s.packages[name].Installed) }
-	version, err := postgres.ServerVersion(newest(s.server))
+	version, err := pgserver.VersionNumber(newest(s.server))
 	return func(n rest.Node) bool {
-		return err == nil && n.ServerVersion >= version && n.Patroni.Version == apt.Upstream(newest("patroni"))
+		return err == nil && n.ServerVersion >= version && n.Patroni.Version == versions.Upstream(newest("patroni"))
 	}
 }
 

@@ -9,17 +9,18 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/footprint"
 	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // ListInstallations returns the cluster's places for all versions: a major upgrade leaves data in two.
 func ListInstallations(v *runner.View) (list []postgres.Installation) {
-	for major := cluster.OldestPostgres; major <= cluster.NewestPostgres; major++ {
+	for major := versions.OldestPostgres; major <= versions.NewestPostgres; major++ {
 		paths := runner.Section[*postgres.Role](v).Paths(major, v.Cluster)
 		list = append(list, postgres.Installation{Major: major, Paths: paths})
 	}
@@ -88,7 +89,7 @@ func findTablespaces(ctx context.Context, o *runner.Observer, major int, data []
 		locations = runner.Section[*postgres.Role](o.View).Locations()
 	}
 	for _, dir := range data {
-		linked, err := postgres.TablespacesOf(ctx, o, dir)
+		linked, err := storage.TablespacesOf(ctx, o, dir)
 		if err != nil {
 			return nil, err
 		}

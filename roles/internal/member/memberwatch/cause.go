@@ -14,11 +14,12 @@ import (
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
-	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 )
 
 const (
@@ -163,7 +164,7 @@ func (m Member) WithQuote(ctx context.Context, r modules.Reader, err error) erro
 // log directories: PostgreSQL's default one and the one that pgrun configures.
 func (m Member) serverLog(ctx context.Context, r modules.Reader, since time.Time) []string {
 	var lines []string
-	for _, dir := range []string{m.Data + "/log", postgres.LogDirectory} {
+	for _, dir := range []string{m.Data + "/log", storage.LogDirectory} {
 		text, written := newestLog(ctx, r, dir, "")
 		lines = append(lines, linesSince(text, written, since)...)
 	}
@@ -190,7 +191,7 @@ func newestLog(ctx context.Context, r modules.Reader, dir, suffix string) (text 
 	if newest == "" {
 		return "", written
 	}
-	end, err := r.Query(ctx, modules.Command{Argv: []string{"tail", "-c", "65536", newest}, User: postgres.Superuser})
+	end, err := r.Query(ctx, modules.Command{Argv: []string{"tail", "-c", "65536", newest}, User: pgusers.Superuser})
 	if err != nil {
 		return "", written
 	}
@@ -230,7 +231,7 @@ var backrestError = regexp.MustCompile(`ERROR: \[\d+\]: .*(\n +\S.*)?`)
 // LastArchiveError returns the last error of pgBackRest in the server's log, or "". The output of archive_command goes
 // to the text log, even if the server writes JSON or CSV.
 func (m Member) LastArchiveError(ctx context.Context, r modules.Reader) string {
-	for _, dir := range []string{postgres.LogDirectory, m.Data + "/log"} {
+	for _, dir := range []string{storage.LogDirectory, m.Data + "/log"} {
 		text, _ := newestLog(ctx, r, dir, ".log")
 		if found := backrestError.FindAllString(text, -1); len(found) > 0 {
 			return journald.Clean(found[len(found)-1])

@@ -10,10 +10,10 @@ import (
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/status/observe"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -69,7 +69,7 @@ func (m Member) findRepair(ctx context.Context, r modules.Reader, name string) s
 	switch {
 	case err != nil || !stat.Mode.IsDir():
 		return ""
-	case stat.Owner != postgres.Superuser:
+	case stat.Owner != pgusers.Superuser:
 		return "sudo chown -R postgres: " + m.Data
 	case stat.Mode&forbidden != 0:
 		return "sudo chmod 700 " + m.Data

@@ -9,7 +9,7 @@ import (
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -38,7 +38,7 @@ func newLogging(destination, journal string, messages ...logged) (Member, *fake.
 		text += l.format(destination) + "\n"
 	}
 	h := fake.New()
-	h.PutBack(postgres.LogDirectory+"/postgresql.log", "", time.Now())
+	h.PutBack(storage.LogDirectory+"/postgresql.log", "", time.Now())
 	h.Say(strings.Repeat(text, 3), "tail")
 	h.Say(journal, "journalctl")
 	h.SetUnit(modules.Unit{Name: "patroni.service"})

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/roles/postgres"
 )
 
 // The user postgres can replace a log with a symlink at any time.
@@ -19,7 +19,7 @@ func TestLogsOfTheServerAreReadAsPostgres(t *testing.T) {
 		user = c.User
 		return "the end", nil
 	}, "tail")
-	if text, _ := newestLog(t.Context(), h, "/log", ""); text != "the end" || user != postgres.Superuser {
+	if text, _ := newestLog(t.Context(), h, "/log", ""); text != "the end" || user != pgusers.Superuser {
 		t.Errorf("%q, read as %q", text, user)
 	}
 }

@@ -7,10 +7,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/rounds"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/member/handover"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -61,7 +62,7 @@ func (out *Outage) forecast(ctx context.Context, t *runner.Target, blocking, oth
 		return nil
 	}
 	written, err := gauge.Sample(ctx, time.Second/2, func(ctx context.Context) (gauge.Reading, error) {
-		modules.EndRound(ctx)
+		rounds.End(ctx)
 		n, err := rest.Of(t.Host).Node(ctx, t)
 		if end := max(n.WAL.Location, n.WAL.Received); end > 0 {
 			return gauge.Reading{What: "WAL", Done: end}, nil

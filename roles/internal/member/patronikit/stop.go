@@ -6,6 +6,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/host/postmaster"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -72,7 +73,7 @@ func ShutDown(ctx context.Context, h modules.Host, i postgres.Installation) erro
 	return WatchServer(ctx, h, i, func(ctx context.Context) error {
 		_, err := h.Exec(ctx, modules.Command{
 			Argv: []string{i.Bin + "/pg_ctl", "stop", "--silent", "--mode=fast", year, "--pgdata=" + i.Data},
-			User: postgres.Superuser, Deadline: gauge.Deadline,
+			User: pgusers.Superuser, Deadline: gauge.Deadline,
 		})
 		return err
 	})

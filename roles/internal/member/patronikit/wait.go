@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/member/memberwatch"
 	"github.com/pgrun/pgrun/roles/internal/status/reach"
 	"github.com/pgrun/pgrun/roles/postgres"

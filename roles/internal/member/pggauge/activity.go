@@ -11,8 +11,8 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/postgres"
 )
 
 // Activity is work that may do no I/O for long, such as a query of the catalogs. Its pulse is its use of the CPU.
@@ -32,7 +32,7 @@ type Activity struct {
 
 // WatchSessions runs SQL as the superuser for as long as a session of that role works.
 func WatchSessions(ctx context.Context, r modules.Reader, what string, work func(context.Context) error) error {
-	return Activity{What: what, Roles: []string{postgres.Superuser}}.Watch(ctx, r, work)
+	return Activity{What: what, Roles: []string{pgusers.Superuser}}.Watch(ctx, r, work)
 }
 
 // Watch is gauge.Watch for the activity. The error of a standstill has its cause, if that can be read.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/internal/status/observed"
@@ -180,7 +181,7 @@ func (b ArchiveBacklog) ReadFirstCommit(ctx context.Context, r modules.Reader, p
 	at, segment := b.Since, FindWALDir(ctx, r, pg.Data)+"/"+b.Oldest
 	result, _ := r.Query(ctx, modules.Command{ // it fails at the end of a segment with few commits
 		Argv: []string{pg.Bin + "/pg_waldump", "--rmgr=Transaction", "--limit=20", segment}, Env: []string{"TZ=UTC"},
-		User: postgres.Superuser, Deadline: 15 * time.Second,
+		User: pgusers.Superuser, Deadline: 15 * time.Second,
 	})
 	if result == nil {
 		return at

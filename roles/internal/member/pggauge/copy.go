@@ -11,8 +11,8 @@ import (
 
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/replica"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/postgres"
 )
 
 // classifyTool returns what a process does to the data directory while no server runs.
@@ -99,7 +99,7 @@ func (s *Server) readBackupSize(ctx context.Context, r modules.Reader, restore P
 func ReadSize(ctx context.Context, r modules.Reader, data string) (int64, error) {
 	result, err := r.Query(ctx, modules.Command{
 		Argv: []string{"du", "--summarize", "--block-size=1", "--dereference", "--exclude=pg_wal", data},
-		User: postgres.Superuser,
+		User: pgusers.Superuser,
 	})
 	if result == nil {
 		return 0, err

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/host/checkmode"
 	"github.com/pgrun/pgrun/internal/host/controldata"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
@@ -19,7 +20,7 @@ import (
 
 // WouldRestart returns, in check mode, the settings whose simulated change would need a PostgreSQL restart.
 func WouldRestart(ctx context.Context, o *runner.Observer) ([]string, error) {
-	now, check := modules.Now(o.Reader)
+	now, check := checkmode.Now(o.Reader)
 	if !check {
 		return nil, nil
 	}

@@ -12,10 +12,14 @@ import (
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/packages/versions"
+	"github.com/pgrun/pgrun/internal/pg/pgoptions"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/census"
+	"github.com/pgrun/pgrun/roles/internal/logins"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/copyplan"
 	"github.com/pgrun/pgrun/roles/pki"
@@ -108,8 +112,8 @@ func (g Follower) InspectSource(ctx context.Context, t *runner.Target, name stri
 	apply := func(ctx context.Context, h modules.Host) error {
 		password := strings.NewReplacer(`\`, `\\`, ":", `\:`).Replace(g.ReplicationPassword.Reveal())
 		err := h.WriteFile(ctx, modules.Content{
-			Path: Passfile, Data: []byte("*:*:*:" + postgres.Replicator + ":" + password + "\n"),
-			Attributes: modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o600},
+			Path: Passfile, Data: []byte("*:*:*:" + pgusers.Replicator + ":" + password + "\n"),
+			Attributes: modules.Attributes{Owner: pgusers.Superuser, Group: pgusers.Superuser, Mode: 0o600},
 		})
 		if err != nil {
 			return err
@@ -176,12 +180,12 @@ func (a *Inspection) querySource(ctx context.Context, options string, script mod
 	s := SourceServers(a.View)
 	script.Bin = member.Server(a.View).Bin + "/psql"
 	script.Remote = fmt.Sprintf("host=%s port=%d user=%s passfile=%s sslmode=%s connect_timeout=5 %s",
-		strings.Join(s.Hosts, ","), s.Port, postgres.Replicator, Passfile, s.SSLMode, "application_name=pgrun "+options)
+		strings.Join(s.Hosts, ","), s.Port, pgusers.Replicator, Passfile, s.SSLMode, "application_name=pgrun "+options)
 	if s.SSLMode == "verify-full" {
 		script.Remote += " sslrootcert=" + pki.FolderOf(a.View).Sides()
 	}
 	command := script.Command()
-	command.Env = []string{"PGCLIENTENCODING=UTF8", "PGOPTIONS=" + modules.SessionOptions(0)}
+	command.Env = []string{"PGCLIENTENCODING=UTF8", "PGOPTIONS=" + pgoptions.ForSession(0)}
 	result, err := a.host.Exec(ctx, command)
 	if exit, refused := errors.AsType[*modules.ExitError](err); refused {
 		return nil, errors.New(strings.Join(strings.Fields(strings.TrimPrefix(exit.Stderr, "psql: error: ")), " "))
@@ -233,12 +237,12 @@ func (a *Inspection) refuseLogin(cause error) error {
 	refusal := runner.Refusing("%s does not let %s replicate yet", PartnerName(a.View), a.Cluster).Because("%v", cause).
 		Next("on the source, as a superuser, with patroni.replication_password in place of PASSWORD: "+
 			"SET password_encryption = 'scram-sha-256'; CREATE ROLE %s LOGIN REPLICATION PASSWORD 'PASSWORD';",
-			postgres.Replicator).
+			pgusers.Replicator).
 		Next("if that role exists, set patroni.replication_password to its password").
 		Next("%s", a.slotAdvice())
 	for p := range a.Each("postgres") {
 		refusal = refusal.Next("add to the top of the source's pg_hba.conf: host replication,all %s %s scram-sha-256",
-			postgres.Replicator, postgres.Single(p))
+			pgusers.Replicator, logins.HostPrefix(p))
 	}
 	return refusal.Next("do that on every member of the source; if its Patroni configuration sets postgresql.pg_hba, " +
 		"add the lines to that key, because Patroni rewrites the file").
@@ -313,7 +317,7 @@ func (a *Inspection) compareDatabases(ctx context.Context, s ForeignServer) erro
 					"postgres.databases, so that the hosts generate it", db.Name, locale)
 			}
 		}
-		a.compareSorting(ctx, db.Name, apt.Upstream(libc))
+		a.compareSorting(ctx, db.Name, versions.Upstream(libc))
 	}
 	return nil
 }
@@ -329,7 +333,7 @@ func (a *Inspection) compareSorting(ctx context.Context, database, libc string) 
 	}
 	if err != nil {
 		a.addProblem("let %s connect to the database %s, with pg_hba.conf and GRANT CONNECT, so that its extensions can be "+
-			"checked: %v", postgres.Replicator, database, err)
+			"checked: %v", pgusers.Replicator, database, err)
 	}
 	for _, locale := range member.SortedNames(versions) {
 		library := "glibc " + versions[locale]

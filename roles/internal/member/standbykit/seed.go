@@ -10,16 +10,18 @@ import (
 
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/replica"
+	"github.com/pgrun/pgrun/internal/packages/versions"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/cluster"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/member/fence"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/member/settings"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -74,12 +76,12 @@ func (g Follower) Seed(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	if installed != "" && apt.Older(apt.Upstream(installed), "4.0") {
+	if installed != "" && versions.Older(versions.Upstream(installed), "4.0") {
 		return runner.Refusing("a standby cluster and its source need Patroni 4.0 or later, but %s has %s", t.Host.Name,
 			installed).Next("install Patroni from PGDG (see the apt_repo section); use rolling-upgrade.yml if the " +
 			"cluster is running")
 	}
-	has, err := postgres.HoldsData(ctx, t, postgres.Wanted(t.View).Data)
+	has, err := storage.HoldsData(ctx, t, postgres.Wanted(t.View).Data)
 	if err != nil {
 		return err
 	}

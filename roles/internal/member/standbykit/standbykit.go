@@ -13,9 +13,10 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/guard/partner"
+	"github.com/pgrun/pgrun/internal/pg/pguri"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/roles/cluster"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/settings"
 	"github.com/pgrun/pgrun/runner"
@@ -42,7 +43,10 @@ const (
 )
 
 // Foreign returns the unmanaged server in cluster.standby_of, and whether there is one.
-func Foreign(v *runner.View) (cluster.Source, bool) { return runner.Section[*cluster.Role](v).Source() }
+func Foreign(v *runner.View) (pguri.Source, bool) {
+	source, err := pguri.ParseSource(runner.Section[*cluster.Role](v).StandbyOf)
+	return source, err == nil
+}
 
 func isDeclaredStandby(v *runner.View) bool { return runner.Section[*cluster.Role](v).StandbyOf != "" }
 
@@ -66,7 +70,7 @@ func PartnerName(v *runner.View) string {
 func Slot(standby string) string { return member.SlotOf("standby_" + standby) }
 
 // SourceServers returns the servers that this cluster replicates from while it is the standby.
-func SourceServers(v *runner.View) cluster.Source {
+func SourceServers(v *runner.View) pguri.Source {
 	s, is := Foreign(v)
 	if is {
 		return s

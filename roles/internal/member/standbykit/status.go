@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/rounds"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/guard/partner"
@@ -72,7 +73,7 @@ func (s Replay) RefuseUnlessStreaming(v *runner.View) error {
 // measureLag returns how fast this standby leader replays, and how fast its source writes.
 func measureLag(ctx context.Context, o *runner.Observer) (gauge.Progress, error) {
 	return gauge.Sample(ctx, 2*time.Second, func(ctx context.Context) (gauge.Reading, error) {
-		modules.EndRound(ctx)
+		rounds.End(ctx)
 		source := rest.OtherSide(ctx, o, o.View)
 		replay, err := ReadReplay(ctx, o, o.View)
 		return gauge.Reading{What: "WAL to replay on " + o.Cluster, Unit: gauge.Bytes, IsBacklog: true,

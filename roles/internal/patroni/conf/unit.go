@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/logins"
 	"github.com/pgrun/pgrun/roles/internal/resize"
 	"github.com/pgrun/pgrun/roles/pki"
-	"github.com/pgrun/pgrun/roles/postgres"
 )
 
 const (
@@ -171,7 +171,7 @@ func File(content []byte) modules.File {
 		// The script reads the data directory, so it runs as postgres. -I keeps Python from loading modules from the current
 		// directory or from the home directory of postgres.
 		Validate:     []string{"/usr/bin/python3", "-I", "-c", validation, "{}"},
-		ValidateUser: postgres.Superuser,
+		ValidateUser: pgusers.Superuser,
 	}
 }
 

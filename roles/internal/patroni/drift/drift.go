@@ -13,7 +13,9 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/host/checkmode"
 	"github.com/pgrun/pgrun/internal/pg/dcsvalue"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
@@ -197,7 +199,7 @@ func editedRules(x memberState) modules.Module {
 	return modules.Func{Name: "pg_hba.conf", Find: func(
 		ctx context.Context, reader modules.Reader,
 	) (*modules.Change, error) {
-		now, _ := modules.Now(reader)
+		now, _ := checkmode.Now(reader)
 		has, err := conf.Read(ctx, now)
 		if errors.Is(err, fs.ErrNotExist) { // another step has reported this
 			return nil, nil
@@ -226,7 +228,7 @@ func (x memberState) writeRules(ctx context.Context, h modules.Host) error {
 	return h.WriteFile(ctx, modules.Content{
 		Path:       x.hbaPath(),
 		Data:       []byte(patroniHeader + strings.Join(x.Rules, "\n") + "\n"),
-		Attributes: modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o600},
+		Attributes: modules.Attributes{Owner: pgusers.Superuser, Group: pgusers.Superuser, Mode: 0o600},
 	})
 }
 

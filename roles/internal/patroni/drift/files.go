@@ -14,7 +14,7 @@ import (
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
-	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/roles/internal/postgres/pgserver"
 )
 
 // findObsolete returns the settings that Patroni wrote on this member but that are no longer wanted. Patroni removes
@@ -57,7 +57,7 @@ func (x memberState) patroniFile() string { return path.Join(x.Server.Data, "pos
 
 // isWrittenByPatroni reports whether a setting is in Patroni's postgresql.conf.
 func (x memberState) isWrittenByPatroni(name string) bool {
-	return slices.ContainsFunc(x.Entries, func(e postgres.Entry) bool {
+	return slices.ContainsFunc(x.Entries, func(e pgserver.Entry) bool {
 		return e.File == x.patroniFile() && strings.EqualFold(e.Name, name)
 	})
 }
@@ -137,7 +137,7 @@ func (x memberState) forceRewrite(ctx context.Context, h modules.Host) error {
 func (x memberState) awaitMark(ctx context.Context, h modules.Host, value string) error {
 	return modules.Wait(ctx, h, modules.Until{Name: "Patroni has written postgresql.conf", Deadline: x.reloadTimeout(),
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-			now, err := x.Server.Live(ctx, reader)
+			now, err := pgserver.ReadLive(ctx, reader, x.Server)
 			if err != nil {
 				return "", err
 			}

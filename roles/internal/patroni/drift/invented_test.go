@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/roles/internal/postgres/pgserver"
 )
 
 // unasked fails the test when a program is run.
@@ -22,7 +22,7 @@ func (u unasked) Query(_ context.Context, c modules.Command) (*modules.Result, e
 // Anyone with write access to etcd can add arbitrary settings. With this one, the server binary would read an endless
 // file.
 func TestInventedSettingsAreNotTried(t *testing.T) {
-	x := memberState{settings: map[string]postgres.Setting{}, wanted: map[string]string{"include": "/dev/zero"}}
+	x := memberState{settings: map[string]pgserver.Setting{}, wanted: map[string]string{"include": "/dev/zero"}}
 	if err := x.normalizeWanted(t.Context(), unasked{t: t}); err != nil {
 		t.Error(err)
 	}

@@ -9,18 +9,18 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/redact"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/roles/internal/postgres/pgserver"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // memberState holds this member's running and wanted configuration.
 type memberState struct {
 	Asked
-	postgres.Live
-	settings map[string]postgres.Setting
+	pgserver.Live
+	settings map[string]pgserver.Setting
 	node     rest.Node
 	shared   map[string]any // in etcd
 	wanted   map[string]string
@@ -41,10 +41,10 @@ func (a Asked) observeMember(ctx context.Context, reader modules.Reader, o *runn
 	if x.node, err = rest.Of(o.Host).Node(ctx, reader); err != nil {
 		return x, err
 	}
-	if x.Live, err = a.Server.Live(ctx, reader); err != nil {
+	if x.Live, err = pgserver.ReadLive(ctx, reader, a.Server); err != nil {
 		return x, err
 	}
-	x.settings = postgres.ByName(x.Rows)
+	x.settings = pgserver.ByName(x.Rows)
 	if err = x.keepNewer(ctx, reader); err != nil {
 		return x, err
 	}
@@ -133,7 +133,7 @@ func (x memberState) listDifferences() []string {
 	for _, wrong := range x.HBA {
 		// Mask the error by key name: PostgreSQL includes RADIUS secrets that it cannot parse in its error, and pgrun does
 		// not know the secret values in a hand-edited line.
-		list = append(list, "pg_hba.conf: "+config.HideByKey(wrong.Error, "***", func(string) bool { return false }))
+		list = append(list, "pg_hba.conf: "+redact.HideByKey(wrong.Error, "***", func(string) bool { return false }))
 	}
 	list = append(list, x.unloadedFiles()...)
 	return append(list, diffTags(x.Tags, x.node.Tags)...)
@@ -152,7 +152,7 @@ func (x memberState) diffPlaceholder(name, wanted string) string {
 	if entry, ok := x.Entry(name); ok && entry.Text == wanted && entry.Error == "" {
 		return ""
 	}
-	return describeMismatch(postgres.Setting{}, name, "not set", "", wanted)
+	return describeMismatch(pgserver.Setting{}, name, "not set", "", wanted)
 }
 
 // diffSetting describes how a running setting differs from the wanted value, or returns "" if it does not.
@@ -178,8 +178,8 @@ func (x memberState) diffSetting(name, wanted string) string {
 }
 
 // describeMismatch formats a setting's mismatch. It omits values that may be secret: a command can contain keys.
-func describeMismatch(s postgres.Setting, name, value, where, wanted string) string {
-	if !postgres.Shown(name, s.Type) {
+func describeMismatch(s pgserver.Setting, name, value, where, wanted string) string {
+	if !redact.IsSettingPublic(name, s.Type) {
 		return name + where + " differs from the inventory"
 	}
 	return name + " is " + value + where + ", and should be " + wanted
@@ -188,7 +188,7 @@ func describeMismatch(s postgres.Setting, name, value, where, wanted string) str
 // isPending reports whether the next restart will apply a setting, that is, whether the files already contain it.
 // Shared-memory settings always count as pending, because a replica may have to keep the higher value until its leader
 // has lowered it.
-func (x memberState) isPending(s postgres.Setting, wanted string) bool {
+func (x memberState) isPending(s pgserver.Setting, wanted string) bool {
 	if slices.Contains(SharedMemoryNames(), s.Name) {
 		return true
 	}

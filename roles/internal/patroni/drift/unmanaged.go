@@ -11,10 +11,12 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/base/redact"
 	"github.com/pgrun/pgrun/internal/pg/dcsvalue"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
-	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/roles/internal/postgres/pgserver"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -47,7 +49,7 @@ func (x memberState) findUnmanaged() []unmanagedSetting {
 		_, described := x.wanted[name]
 		own := slices.Contains(alwaysWritten(), name)
 		s := unmanagedSetting{file: e.File, name: e.Name, line: e.Line, described: described || own, outside: path.Dir(e.File) != x.Server.Data}
-		if row, ok := x.settings[name]; ok && postgres.Shown(name, row.Type) {
+		if row, ok := x.settings[name]; ok && redact.IsSettingPublic(name, row.Type) {
 			s.value = e.Text
 		}
 		if e.Name != "" && !strings.HasPrefix(name, "recovery_") && (s.isAlterSystem() || !s.described &&
@@ -163,11 +165,11 @@ func (a Asked) awaitReverted(x memberState, list []unmanagedSetting) modules.Mod
 	return modules.Until{Name: "the server runs without them", Deadline: x.reloadTimeout(),
 		For: "PostgreSQL to run without the removed settings",
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-			live, err := a.Server.Live(ctx, reader)
+			live, err := pgserver.ReadLive(ctx, reader, a.Server)
 			if err != nil {
 				return "", err
 			}
-			rows := postgres.ByName(live.Rows)
+			rows := pgserver.ByName(live.Rows)
 			if _, marked := live.Entry(rewriteMark); marked {
 				return "Patroni has not read its configuration", nil
 			}
@@ -194,6 +196,6 @@ func commentOut(ctx context.Context, h modules.Host, file string, list []unmanag
 	}
 	return h.WriteFile(ctx, modules.Content{
 		Path: file, Data: []byte(strings.Join(lines, "")),
-		Attributes: modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o600},
+		Attributes: modules.Attributes{Owner: pgusers.Superuser, Group: pgusers.Superuser, Mode: 0o600},
 	})
 }

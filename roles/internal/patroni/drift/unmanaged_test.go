@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/roles/internal/postgres/pgserver"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
@@ -24,7 +25,7 @@ func TestUnmanaged(t *testing.T) {
 	} {
 		x := memberState{Asked: Asked{Server: postgres.Server{Data: "/data"}}, wanted: map[string]string{"work_mem": "4MB",
 			"wal_keep_size": "128MB"}}
-		x.Entries = []postgres.Entry{{File: "/data/" + c.file, Line: 1, Name: c.setting, Text: "x"}}
+		x.Entries = []pgserver.Entry{{File: "/data/" + c.file, Line: 1, Name: c.setting, Text: "x"}}
 		list := x.findUnmanaged()
 		taken := Asked{Unmanaged: "report"}.settingsToRevert(list)
 		if strings.HasPrefix(c.file, "/") {

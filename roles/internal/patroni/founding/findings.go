@@ -6,8 +6,9 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
-	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/roles/internal/status/observe"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -23,7 +24,7 @@ func (g Guard) FindLostData(
 			return nil
 		}
 	}
-	holdsData, err := postgres.HoldsData(ctx, o, dataDir)
+	holdsData, err := storage.HoldsData(ctx, o, dataDir)
 	if err != nil {
 		return nil
 	}

@@ -8,8 +8,9 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/host/controldata"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -105,7 +106,7 @@ type ownAnnouncement struct {
 // announceNone announces in etcd that this host has no data. It writes only if the host is still empty and the
 // announcement is due for renewal.
 func (f bootstrapper) announceNone(ctx context.Context, h modules.Host, own *ownAnnouncement) error {
-	there, err := postgres.HoldsData(ctx, h, f.data)
+	there, err := storage.HoldsData(ctx, h, f.data)
 	if err != nil {
 		return err
 	}
@@ -235,7 +236,7 @@ const damagedID = "damaged"
 
 // dataID returns the system identifier of the data directory, damagedID, or "" if it holds no data.
 func dataID(ctx context.Context, r modules.Reader, paths postgres.Paths) (string, error) {
-	there, err := postgres.HoldsData(ctx, r, paths.Data)
+	there, err := storage.HoldsData(ctx, r, paths.Data)
 	if err != nil {
 		return "", err
 	}

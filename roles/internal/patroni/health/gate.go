@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/neterr"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/service/naming"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
-	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/status/observe"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -318,7 +318,7 @@ func DescribeExtraMember(name string) runner.Finding {
 func (g Gate) Refuse(snapshot rest.Snapshot) error {
 	err := RefuseFindings(g.Findings(snapshot))
 	for _, cause := range snapshot.Silent {
-		if err != nil && modules.HostGone(cause) {
+		if err != nil && neterr.HostGone(cause) {
 			return &goneError{err, cause}
 		}
 	}

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/base/neterr"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
-	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -204,13 +204,13 @@ func withUnreachable(v scene, name string) scene {
 
 // A refusal caused by a host that is gone can be recognized as such, and has the same message.
 func TestRefusalBecauseOfAHostThatIsGone(t *testing.T) {
-	for cause, gone := range map[error]bool{&modules.NoAnswerError{Within: 4}: true,
+	for cause, gone := range map[error]bool{&neterr.NoAnswerError{Within: 4}: true,
 		errors.New("connection refused"): false} {
 		v := healthyScene()
 		v.Silent["db2"] = cause
 		g := Gate{Members: []string{"db1", "db2", "db3"}}
 		err := g.Refuse(v.Snapshot)
-		if !runner.IsRefused(err) || modules.HostGone(err) != gone || err.Error() != Refuse(g.Refusals(v.Snapshot)).Error() {
+		if !runner.IsRefused(err) || neterr.HostGone(err) != gone || err.Error() != Refuse(g.Refusals(v.Snapshot)).Error() {
 			t.Errorf("%v: %v", cause, err)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -135,8 +136,8 @@ func File(cluster string) string { return "/run/pgrun/probe-" + cluster }
 // logIn writes psql's password file; logOut removes it.
 func (p *Probe) logIn(ctx context.Context, h modules.Host) (logOut func(), err error) {
 	err = h.WriteFile(ctx, modules.Content{
-		Path: p.File, Data: []byte("*:*:postgres:" + postgres.Probe + ":" + p.Password.Reveal() + "\n"),
-		Attributes: modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o600},
+		Path: p.File, Data: []byte("*:*:postgres:" + pgusers.Probe + ":" + p.Password.Reveal() + "\n"),
+		Attributes: modules.Attributes{Owner: pgusers.Superuser, Group: pgusers.Superuser, Mode: 0o600},
 	})
 	return func() { _ = h.Remove(context.WithoutCancel(ctx), p.File) }, err
 }
@@ -151,7 +152,7 @@ func (p *Probe) psqlScript(e Endpoint, text string) modules.Script {
 		Bin: p.Server.Bin + "/psql", Major: p.Server.Major,
 		Remote: fmt.Sprintf("host=%s port=%s user=%s passfile='%s' connect_timeout=%d target_session_attrs=read-write "+
 			"application_name=pgrun",
-			e.Hosts, e.Ports, postgres.Probe, p.File, int((e.writeTimeout() - time.Second).Seconds())),
+			e.Hosts, e.Ports, pgusers.Probe, p.File, int((e.writeTimeout() - time.Second).Seconds())),
 		Text: text,
 	}
 }

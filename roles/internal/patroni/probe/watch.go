@@ -13,9 +13,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/neterr"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -135,7 +136,7 @@ func (w *Watch) isCutOff(ctx context.Context, r modules.Reader, e Endpoint) bool
 		return false
 	}
 	_, err := r.Get(ctx, modules.Request{URL: "tcp://" + net.JoinHostPort(e.Hosts, e.Ports), Deadline: linkTimeout})
-	return modules.HostGone(err) && ctx.Err() == nil
+	return neterr.HostGone(err) && ctx.Err() == nil
 }
 
 // outermostEndpoints omits a balancer port that is behind a pooler, since writes to the pooler pass through it too.
@@ -220,9 +221,9 @@ func minTime(a, b time.Time) time.Time {
 // MakeRows is the SQL that the leader runs to create the table for Rows. Only the probe's role can use the table. The
 // probe owns its schema and drops it afterwards.
 const MakeRows = `DROP SCHEMA IF EXISTS pgrun_drill CASCADE;
-CREATE SCHEMA pgrun_drill AUTHORIZATION ` + postgres.Probe + `;
+CREATE SCHEMA pgrun_drill AUTHORIZATION ` + pgusers.Probe + `;
 CREATE TABLE pgrun_drill.written AS SELECT pg_catalog.gen_random_uuid() AS id WITH NO DATA;
-ALTER TABLE pgrun_drill.written OWNER TO ` + postgres.Probe + `;
+ALTER TABLE pgrun_drill.written OWNER TO ` + pgusers.Probe + `;
 `
 
 const (

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/neterr"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -258,7 +259,7 @@ func TestACutLinkIsNoOutage(t *testing.T) {
 			w.SkipsCutOff = true
 			h.Handle("GET", "tcp://lb2:5000", func(modules.Request) (*modules.Response, error) {
 				if time.Since(began) >= from {
-					return nil, &modules.NoAnswerError{}
+					return nil, &neterr.NoAnswerError{}
 				}
 				return &modules.Response{}, nil
 			})

@@ -15,10 +15,10 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/poll"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -64,7 +64,7 @@ func (a Asked) Ensure(ctx context.Context, t *runner.Target) error {
 		}
 		return err
 	}
-	rule := `# Written by pgrun.` + "\n" + `KERNEL=="` + path.Base(a.Device) + `", OWNER="` + postgres.Superuser +
+	rule := `# Written by pgrun.` + "\n" + `KERNEL=="` + path.Base(a.Device) + `", OWNER="` + pgusers.Superuser +
 		`", MODE="0600"` + "\n"
 	if err := t.Ensure(ctx, modules.File{Path: rulesPath, Content: rule, Attributes: modules.Root(0o644)}); err != nil {
 		return err
@@ -87,12 +87,12 @@ func (a Asked) ensureOwner() modules.Module {
 		if errors.Is(err, fs.ErrNotExist) { // expected in check mode; otherwise Patroni reports it
 			return nil, nil
 		}
-		if err != nil || stat.Owner == postgres.Superuser {
+		if err != nil || stat.Owner == pgusers.Superuser {
 			return nil, err
 		}
-		label := modules.VerbUpdate.Of("the owner of " + a.Device).Because(stat.Owner + " -> " + postgres.Superuser)
+		label := modules.VerbUpdate.Of("the owner of " + a.Device).Because(stat.Owner + " -> " + pgusers.Superuser)
 		apply := func(ctx context.Context, h modules.Host) error {
-			return h.SetAttributes(ctx, a.Device, modules.Attributes{Owner: postgres.Superuser, Mode: 0o600})
+			return h.SetAttributes(ctx, a.Device, modules.Attributes{Owner: pgusers.Superuser, Mode: 0o600})
 		}
 		return &modules.Change{Summary: "it belongs to " + stat.Owner, Label: label, Apply: apply}, nil
 	}}
@@ -103,7 +103,7 @@ func (a Asked) ensureOwner() modules.Module {
 // again only after such a change.
 func (a Asked) Identity(ctx context.Context, r modules.Reader) string {
 	stat, err := r.Lstat(ctx, a.Device)
-	if a.Mode == Off || err != nil || stat.Owner != postgres.Superuser {
+	if a.Mode == Off || err != nil || stat.Owner != pgusers.Superuser {
 		return ""
 	}
 	return cmp.Or(a.readAttribute(ctx, r, "identity"), "unknown")

@@ -11,10 +11,10 @@ import (
 
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/guard/override"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
+	"github.com/pgrun/pgrun/internal/service/etcd/journalkey"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
-	"github.com/pgrun/pgrun/roles/etcd/journal"
 	"github.com/pgrun/pgrun/roles/internal/backups/options"
 	"github.com/pgrun/pgrun/roles/internal/backups/retention"
 	"github.com/pgrun/pgrun/roles/internal/deletion"
@@ -60,7 +60,7 @@ func validateForce(_ *runner.View, value string) error {
 func (h Host) Check(ctx context.Context, t *runner.Target) error {
 	if t.Host.In("postgres") {
 		// The run was admitted without this if etcd has no quorum. If etcd is down, a full disk may be the cause.
-		if open, _ := journal.Glance(ctx, api.Of(t.View, t.Get), t.View); open != nil && !importstate.IsOpen(open) {
+		if open, _ := journalkey.Glance(ctx, api.Of(t.View, t.Get), t.View); open != nil && !importstate.IsOpen(open) {
 			return runner.Refusing("%s", open.What).Because("that procedure may need the backups").
 				Next("finish the procedure first, or roll it back").Next("to see how, run `pgrun status`")
 		}

@@ -9,9 +9,10 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/service/drillkit"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/handover"
 	"github.com/pgrun/pgrun/roles/internal/member/outage"
@@ -21,7 +22,6 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/patroni/watchdog"
 	"github.com/pgrun/pgrun/roles/internal/slotgap"
 	"github.com/pgrun/pgrun/roles/internal/tools"
-	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -42,7 +42,7 @@ type Result struct {
 
 // Actions returns the steps of a drill, which kills a component and measures the write outage.
 func (d Drill) Actions() []runner.Action {
-	takes := service.DrillVariables()
+	takes := drillkit.DrillVariables()
 	return []runner.Action{
 		{Name: "open-drill", Takes: takes, Due: leaderOnly, Do: d.openDrill},
 		{Name: "drill", Takes: takes, OneByOne: true, Once: true, Due: drillDue, Gate: d.Healthy,
@@ -53,14 +53,14 @@ func (d Drill) Actions() []runner.Action {
 }
 
 // killsLeader reports whether a drill causes a failover.
-func killsLeader(what string) bool { return what == service.Leader || what == service.Host }
+func killsLeader(what string) bool { return what == drillkit.Leader || what == drillkit.Host }
 
-func killsMember(what string) bool { return killsLeader(what) || what == service.Replica }
+func killsMember(what string) bool { return killsLeader(what) || what == drillkit.Replica }
 
 // openDrill creates the table to which a drill writes.
 func (d Drill) openDrill(ctx context.Context, t *runner.Target) error {
-	what := service.Killed(t.Observer)
-	if what == service.Host {
+	what := drillkit.Killed(t.Observer)
+	if what == drillkit.Host {
 		if err := checkHostLoss(t.View); err != nil {
 			return err
 		}
@@ -79,7 +79,7 @@ func (d Drill) openDrill(ctx context.Context, t *runner.Target) error {
 			return err
 		}
 	}
-	if what == service.Host {
+	if what == drillkit.Host {
 		if err := t.Ensure(ctx, tools.Nftables()); err != nil {
 			return err
 		}
@@ -140,13 +140,13 @@ func awaitCandidates(ctx context.Context, t *runner.Target, names []string) erro
 // drillDue selects the host that runs the drill's test writes. The drill never kills anything on that host.
 func drillDue(ctx context.Context, o *runner.Observer) (string, error) {
 	killed, err := false, error(nil)
-	switch what := service.Killed(o); what {
-	case service.Leader, service.Host, service.Replica:
+	switch what := drillkit.Killed(o); what {
+	case drillkit.Leader, drillkit.Host, drillkit.Replica:
 		killed, err = member.HoldsLock(ctx, o)
 		killed = killed == killsLeader(what)
-	case service.Balancer:
+	case drillkit.Balancer:
 		killed = o.Host.In("balancers")
-	case service.Etcd:
+	case drillkit.Etcd:
 		killed, err = isEtcdLeader(ctx, o)
 		if err == nil && killed && len(o.Group("postgres")) == 1 {
 			err = runner.Refusing("%s is etcd's leader and the only database host", o.Host.Name).
@@ -174,7 +174,7 @@ func isEtcdLeader(ctx context.Context, o *runner.Observer) (bool, error) {
 // Gauge: the recovery and replay of the killed member.
 func (d Drill) runDrill(ctx context.Context, t *runner.Target) error {
 	d = d.adaptTiming(t.Observer)
-	what := service.Killed(t.Observer)
+	what := drillkit.Killed(t.Observer)
 	promised, _ := d.promisedOutage(what)
 	endpoint := probe.Application(t.View)
 	t.Plan(promised, "%s is killed to simulate a crash, while this host writes through %s", describeTarget(what, t.View),
@@ -219,7 +219,7 @@ func (d Drill) killAndWait(ctx context.Context, h modules.Host, t *runner.Target
 	if err := t.Strike(ctx); err != nil {
 		return errors.Join(runner.Refusing("the drill ended before anything was measured: %w", err), watch.Drop(ctx, h))
 	}
-	what := service.Killed(t.Observer)
+	what := drillkit.Killed(t.Observer)
 	modules.Status(ctx, "%s is down; it starts again after %s", describeTarget(what, t.View), d.downtimeOf(what))
 	if err := modules.Pause(ctx, d.downtimeOf(what)); err != nil {
 		return err
@@ -232,18 +232,18 @@ func (d Drill) downtimeOf(what string) time.Duration {
 	if killsMember(what) {
 		return d.memberDowntime(what) + 2*time.Second
 	}
-	return service.Absence + 2*time.Second
+	return drillkit.Absence + 2*time.Second
 }
 
 func describeTarget(what string, v *runner.View) string {
 	switch what {
-	case service.Leader:
+	case drillkit.Leader:
 		return "the leader of " + v.Cluster
-	case service.Host:
+	case drillkit.Host:
 		return "the host of the leader of " + v.Cluster
-	case service.Replica:
+	case drillkit.Replica:
 		return "a replica of " + v.Cluster
-	case service.Balancer:
+	case drillkit.Balancer:
 		return "a balancer of " + v.Cluster
 	}
 	return "the leader of etcd"
@@ -259,7 +259,7 @@ func leaderOnly(ctx context.Context, o *runner.Observer) (string, error) {
 }
 
 func strikeDue(ctx context.Context, o *runner.Observer) (string, error) {
-	what := service.Killed(o)
+	what := drillkit.Killed(o)
 	if !killsMember(what) {
 		return "", nil
 	}
@@ -287,7 +287,7 @@ func strikeRank(ctx context.Context, o *runner.Observer) (int, error) {
 
 // checkVictim refuses to kill this member if that would cost more than the outage.
 func (d Drill) checkVictim(ctx context.Context, o *runner.Observer) error {
-	if service.Killed(o) == service.Host { // the leader may have changed since openDrill
+	if drillkit.Killed(o) == drillkit.Host { // the leader may have changed since openDrill
 		if err := checkHostLoss(o.View); err != nil {
 			return err
 		}
@@ -296,7 +296,7 @@ func (d Drill) checkVictim(ctx context.Context, o *runner.Observer) error {
 }
 
 func (d Drill) strike(ctx context.Context, t *runner.Target) error {
-	if d = d.adaptTiming(t.Observer); service.Killed(t.Observer) == service.Host {
+	if d = d.adaptTiming(t.Observer); drillkit.Killed(t.Observer) == drillkit.Host {
 		return d.killHost(ctx, t)
 	}
 	return d.killMember(ctx, t)
@@ -309,7 +309,7 @@ func (d Drill) killMember(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	crash := service.Crash("Patroni and PostgreSQL", conf.Unit, d.memberDowntime(service.Killed(t.Observer)))
+	crash := drillkit.Crash("Patroni and PostgreSQL", conf.Unit, d.memberDowntime(drillkit.Killed(t.Observer)))
 	if err := t.Ensure(ctx, crash); err != nil || !armed || t.Check {
 		return err
 	}

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/service/drillkit"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/virtual"
-	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -32,7 +32,7 @@ func checkHostLoss(v *runner.View) error {
 // killHost simulates a power failure. The host is silenced first, so that no peer learns of the kill from a closed
 // connection. Patroni must not stay alive: without etcd it sends no keepalives, and the watchdog might reset the host.
 func (d Drill) killHost(ctx context.Context, t *runner.Target) error {
-	away := d.memberDowntime(service.Host)
+	away := d.memberDowntime(drillkit.Host)
 	before, after, err := planKeepalived(ctx, t.Observer, away)
 	if err != nil {
 		return err
@@ -57,7 +57,7 @@ func planKeepalived(ctx context.Context, o *runner.Observer, away time.Duration)
 		return nil, nil, nil
 	}
 	const margin = 3 * time.Second // it must not start before the silence has ended
-	stop := []modules.Module{service.Suspend("keepalived", virtual.Keepalived().Unit, away+margin)}
+	stop := []modules.Module{drillkit.Suspend("keepalived", virtual.Keepalived().Unit, away+margin)}
 	holds, err := addresses.Holds(ctx, o)
 	if holds {
 		return nil, stop, err
@@ -75,7 +75,7 @@ func silence(v *runner.View, away time.Duration) modules.Module {
 		Label:   modules.Verb("drop").Of("the traffic of this host's services").Because(summary),
 		Summary: summary, Deadline: time.Minute,
 		Apply: func(ctx context.Context, h modules.Host) error {
-			err := service.UndoLater(ctx, h, "silence", away+time.Second, "nft", "delete", "table", "inet", silenceTable)
+			err := drillkit.UndoLater(ctx, h, "silence", away+time.Second, "nft", "delete", "table", "inet", silenceTable)
 			if err != nil {
 				return err
 			}

@@ -5,14 +5,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/roles/service"
+	"github.com/pgrun/pgrun/internal/service/drillkit"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // adaptTiming returns the drill with IsEarly set only if the watch reacts to this run's fault. The watch needs
 // synchronous commits, and leaves a crash to Patroni if the inventory has its own primary_start_timeout.
 func (d Drill) adaptTiming(o *runner.Observer) Drill {
-	if !d.Gate(o.View).Synchronous || d.Timing.AwaitsRestart && service.Killed(o) == service.Leader {
+	if !d.Gate(o.View).Synchronous || d.Timing.AwaitsRestart && drillkit.Killed(o) == drillkit.Leader {
 		d.Timing.IsEarly = false
 	}
 	return d
@@ -39,11 +39,11 @@ const (
 // promisedOutage returns the longest write outage that pgrun promises, and what that limit is based on.
 func (d Drill) promisedOutage(what string) (time.Duration, string) {
 	switch what {
-	case service.Balancer:
+	case drillkit.Balancer:
 		return balancerPromise, "when a balancer is lost"
-	case service.Etcd:
+	case drillkit.Etcd:
 		return etcdPromise, "when etcd elects another leader"
-	case service.Replica: // the leader replaces a synchronous replica in its HA loop, with or without the watch
+	case drillkit.Replica: // the leader replaces a synchronous replica in its HA loop, with or without the watch
 		return max(d.Timing.PromisedFailover(), d.Timing.Loops(2)), "by patroni.rto: " + d.Timing.RTO
 	}
 	return d.Timing.PromisedFailover(), "by patroni.rto: " + d.Timing.RTO

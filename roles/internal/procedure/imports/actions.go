@@ -13,10 +13,10 @@ import (
 
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/journal"
 	"github.com/pgrun/pgrun/roles/internal/member/maintenance"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
@@ -159,7 +159,7 @@ func validSource(v *runner.View, uri string) error {
 	if slices.ContainsFunc(v.Group("postgres"), isSource) && slices.Contains(source.Ports, port) {
 		return fmt.Errorf("is a member of %s itself: run the playbook on the new cluster", v.Cluster)
 	}
-	if source.User != postgres.Superuser && !slices.ContainsFunc(runner.Section[*postgres.Role](v).Roles,
+	if source.User != pgusers.Superuser && !slices.ContainsFunc(runner.Section[*postgres.Role](v).Roles,
 		func(r postgres.DatabaseRole) bool { return r.Name == source.User }) {
 		return fmt.Errorf("the password of %q is unknown: add that role to postgres.roles, with its password on the "+
 			"source", source.User)
@@ -183,7 +183,7 @@ func (i Import) newAction(do participantStep) func(context.Context, *runner.Targ
 		if i.Run.given, err = parseVariables(t.Given); err != nil {
 			return err
 		}
-		open, err := journal.Read(ctx, api.Of(t.View, t.Get), t.View)
+		open, err := journal.Read(ctx, t, t.View)
 		if err != nil {
 			return fmt.Errorf("cannot read the procedure state in etcd, which site.yml sets up: %w", err)
 		}

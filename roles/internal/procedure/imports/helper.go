@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/job"
@@ -51,7 +52,7 @@ func (p *participant) newRequest(operation importer.Operation, way direction) im
 		Recopies: p.run.given.recopies, IgnoresSchema: p.ignores(ignoreSchema), IgnoresSource: p.ignores(ignoreSource),
 		Bin: member.Server(p.View).Bin, Major: member.Major(p.View), IgnoresRights: p.ignores(ignoreRights),
 		Local: importer.Source{Hosts: []string{"/var/run/postgresql"}, Ports: []string{strconv.Itoa(section.Port)},
-			User: postgres.Superuser, SSLMode: "disable"},
+			User: pgusers.Superuser, SSLMode: "disable"},
 		Members:         importer.Source{User: importer.Forward, SSLMode: "prefer"},
 		MembersPassword: probe.Password(p.imp.SuperuserPassword, "import "+p.plan.ID).Reveal(),
 	}
@@ -63,7 +64,7 @@ func (p *participant) newRequest(operation importer.Operation, way direction) im
 		r.Members.Hosts = append(r.Members.Hosts, peer.Address.String())
 		r.Members.Ports = append(r.Members.Ports, strconv.Itoa(published.PostgresPort))
 	}
-	if r.Source.User == postgres.Superuser {
+	if r.Source.User == pgusers.Superuser {
 		r.SourcePassword = p.imp.SuperuserPassword.Reveal()
 	}
 	for _, role := range section.Roles {
@@ -86,7 +87,7 @@ func (p *participant) runReadOnly(ctx context.Context, request importer.Request)
 		return reply, err
 	}
 	result, err := p.Query(ctx, modules.Command{Argv: program.ArgvNow(ctx, p, importer.InspectCommand()), Stdin: input,
-		User: postgres.Superuser, Deadline: time.Hour})
+		User: pgusers.Superuser, Deadline: time.Hour})
 	if err != nil {
 		return reply, err
 	}
@@ -170,7 +171,7 @@ func writeRequest(ctx context.Context, h modules.Host, dir string, request impor
 	if err != nil {
 		return err
 	}
-	own := modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o700}
+	own := modules.Attributes{Owner: pgusers.Superuser, Group: pgusers.Superuser, Mode: 0o700}
 	if err := h.MakeDir(ctx, dir, own); err != nil {
 		return err
 	}
@@ -212,7 +213,7 @@ func (p *participant) execute(ctx context.Context, h modules.Host, request impor
 	}
 	err := gauge.Watch(ctx, gauge.Standstill, read, func(ctx context.Context) error {
 		_, err := h.Exec(ctx, modules.Command{Argv: program.ArgvNow(ctx, h, importer.WorkCommand(), stepDir),
-			User: postgres.Superuser, Deadline: gauge.Deadline})
+			User: pgusers.Superuser, Deadline: gauge.Deadline})
 		return err
 	})
 	if err != nil {
@@ -281,7 +282,7 @@ func (p *participant) runCopy(ctx context.Context, request importer.Request) (re
 		Unit: copyUnit, Name: "the copy is complete and verified", What: "the copy",
 		Advice: advice.Format("the same command joins it; to stop it before a switchover, run `pgrun import-undo.yml`"),
 		Command: append([]string{"systemd-run", "--no-block", "--quiet", "--collect", "--unit=" + copyUnit,
-			"--description=pgrun imports databases", "--uid=" + postgres.Superuser, "--gid=" + postgres.Superuser,
+			"--description=pgrun imports databases", "--uid=" + pgusers.Superuser, "--gid=" + pgusers.Superuser,
 			"--property=Type=oneshot"}, program.ArgvNow(ctx, p, importer.WorkCommand(), copyDir)...),
 		Gauge: func(ctx context.Context, r modules.Reader) (gauge.Reading, error) {
 			return readResult[gauge.Reading](ctx, r, copyDir+importer.ProgressFile)

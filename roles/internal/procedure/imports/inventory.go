@@ -9,7 +9,9 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/internal/postgres/objects"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -20,7 +22,7 @@ const stateAbsent = "absent"
 func describeInventory(v *runner.View) importer.Inventory {
 	section := runner.Section[*postgres.Role](v)
 	described := importer.Inventory{IsHardened: cluster.IsHardened(v.Host), TablespaceOwners: map[string]string{}}
-	claimed, _ := postgres.Claimed(v)
+	claimed, _ := objects.Claimed(v)
 	for _, role := range claimed {
 		described.ServiceRoles = append(described.ServiceRoles, role.Name)
 	}
@@ -31,7 +33,7 @@ func describeInventory(v *runner.View) importer.Inventory {
 		described.Databases = append(described.Databases, describeDatabase(database))
 	}
 	for _, tablespace := range section.Tablespaces {
-		described.TablespaceOwners[tablespace.Name] = cmp.Or(tablespace.Owner, postgres.Superuser)
+		described.TablespaceOwners[tablespace.Name] = cmp.Or(tablespace.Owner, pgusers.Superuser)
 	}
 	return described
 }

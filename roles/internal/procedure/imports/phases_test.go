@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/service/etcd/etcdtest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles"
-	"github.com/pgrun/pgrun/roles/etcd/api/etcdtest"
 	"github.com/pgrun/pgrun/roles/internal/procedure/imports"
 	"github.com/pgrun/pgrun/roles/internal/state/importstate"
 	"github.com/pgrun/pgrun/runner"

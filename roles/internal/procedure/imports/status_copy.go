@@ -15,13 +15,13 @@ import (
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/state/importstate"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -29,7 +29,7 @@ func readStatus(ctx context.Context, o *runner.Observer, databases ...string) (s
 	server := member.Server(o.View)
 	argv := program.ArgvNow(ctx, o, importer.StatusCommand(),
 		append([]string{server.Socket, strconv.Itoa(server.Port)}, databases...)...)
-	result, err := o.Query(ctx, modules.Command{Argv: argv, User: postgres.Superuser})
+	result, err := o.Query(ctx, modules.Command{Argv: argv, User: pgusers.Superuser})
 	if err != nil {
 		return seen, fmt.Errorf("cannot read the import's subscriptions and slots: %w", err)
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/roles/internal/procedure/imports"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
@@ -40,7 +40,7 @@ func (c statusCase) check(t *testing.T) {
 	h := fake.New()
 	log := fmt.Sprintf(`{"timestamp":"%s","error_severity":"ERROR",%s}`+"\n",
 		time.Now().UTC().Format("2006-01-02 15:04:05.000 MST"), c.logged)
-	h.PutBack(postgres.LogDirectory+"/postgresql.json", log, time.Now())
+	h.PutBack(storage.LogDirectory+"/postgresql.json", log, time.Now())
 	h.Say(log, "tail")
 	if c.progress != "" {
 		h.SetUnit(modules.Unit{Name: "pgrun-import.service", ActiveState: "active"})

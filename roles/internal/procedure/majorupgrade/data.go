@@ -10,6 +10,8 @@ import (
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/host/controldata"
 	"github.com/pgrun/pgrun/internal/hostcmd/upgrade"
+	"github.com/pgrun/pgrun/internal/pg/pgoptions"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/internal/deletion"
@@ -30,7 +32,7 @@ func (j *job) workDir() string { return j.new.Data + ".upgrade" }
 func (j *job) configBackup() string { return "/var/lib/pgrun/" + j.Cluster + ".before-upgrade.tar" }
 
 func privateAttributes() modules.Attributes {
-	return modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o700}
+	return modules.Attributes{Owner: pgusers.Superuser, Group: pgusers.Superuser, Mode: 0o700}
 }
 
 func runAsPostgres(ctx context.Context, h modules.Host, argv ...string) error {
@@ -39,12 +41,12 @@ func runAsPostgres(ctx context.Context, h modules.Host, argv ...string) error {
 }
 
 func deleteTree(ctx context.Context, h modules.Host, dir string) error {
-	return deletion.Job{User: postgres.Superuser, Exec: pggauge.Activity{What: "rm"}.Exec}.Delete(ctx, h, dir)
+	return deletion.Job{User: pgusers.Superuser, Exec: pggauge.Activity{What: "rm"}.Exec}.Delete(ctx, h, dir)
 }
 
 func postgresCommand(argv ...string) modules.Command {
 	const year = "PGCTLTIMEOUT=31536000" // pg_ctl, also that of pg_upgrade, cannot wait without a limit
-	return modules.Command{Argv: argv, Env: []string{year}, User: postgres.Superuser, Deadline: gauge.Deadline}
+	return modules.Command{Argv: argv, Env: []string{year}, User: pgusers.Superuser, Deadline: gauge.Deadline}
 }
 
 // clientCommand is like postgresCommand, but for a client program that connects to servers of the given major version
@@ -52,7 +54,7 @@ func postgresCommand(argv ...string) modules.Command {
 // and turns event triggers off.
 func clientCommand(major int, argv ...string) modules.Command {
 	c := postgresCommand(argv...)
-	c.Env = append(c.Env, "PGOPTIONS="+modules.SuperuserSessionOptions(major, "lock_timeout=0"))
+	c.Env = append(c.Env, "PGOPTIONS="+pgoptions.ForSuperuser(major, "lock_timeout=0"))
 	return c
 }
 
@@ -106,7 +108,7 @@ func (j *job) makeWorkDir(ctx context.Context, h modules.Host) error {
 
 // writePrivate writes a file that only postgres can read.
 func writePrivate(ctx context.Context, h modules.Host, path string, data []byte) error {
-	own := modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o600}
+	own := modules.Attributes{Owner: pgusers.Superuser, Group: pgusers.Superuser, Mode: 0o600}
 	return h.WriteFile(ctx, modules.Content{Path: path, Data: data, Attributes: own})
 }
 

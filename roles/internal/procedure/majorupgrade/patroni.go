@@ -4,8 +4,8 @@ import (
 	"context"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/postgres"

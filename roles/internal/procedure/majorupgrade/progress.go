@@ -7,6 +7,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member/handover"
@@ -23,7 +24,7 @@ func runHelper(ctx context.Context, h modules.Host, c helper.Command, args ...st
 
 // newActivity returns the activity of a client program, whose work is mostly done by servers.
 func (s *source) newActivity(what string) pggauge.Activity {
-	return pggauge.Activity{What: what, Roles: []string{postgres.Superuser, s.Bootstrap.Name}, Port: sparePort}
+	return pggauge.Activity{What: what, Roles: []string{pgusers.Superuser, s.Bootstrap.Name}, Port: sparePort}
 }
 
 // withRelations returns an activity that counts how many relations of the old data the new data has.

@@ -13,10 +13,11 @@ import (
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/host/diskfree"
+	"github.com/pgrun/pgrun/internal/packages/versions"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/journal"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
@@ -31,7 +32,7 @@ func (u Upgrade) runRehearsal(ctx context.Context, t *runner.Target) error {
 	if t.Check || parseVariables(t).rehearse {
 		t.EndRun()
 	}
-	open, err := journal.Read(ctx, api.Of(t.View, t.Get), t.View)
+	open, err := journal.Read(ctx, t, t.View)
 	if err != nil {
 		return err
 	}
@@ -292,7 +293,7 @@ func (j *job) checkToolVersions(ctx context.Context, found *problems) error {
 		{16, "pgbackrest", "2.46"}, {17, "pgbackrest", "2.53.1"}, {18, "pgbackrest", "2.55"}, {19, "pgbackrest", "2.60"},
 	} {
 		pkg := installed[oldest.name]
-		if oldest.major == j.plan.To && pkg.Installed() && apt.Older(apt.Upstream(pkg.Version), oldest.version) {
+		if oldest.major == j.plan.To && pkg.Installed() && versions.Older(versions.Upstream(pkg.Version), oldest.version) {
 			found.add("%s is at version %s, but PostgreSQL %d needs %s: run rolling-upgrade.yml first, with "+
 				"postgres_version: %d",
 				oldest.name, pkg.Version, j.plan.To, oldest.version, j.plan.From)
@@ -367,7 +368,7 @@ func (j *job) checkConfigFiles(ctx context.Context, found *problems) error {
 			continue
 		}
 		argv := []string{j.new.Bin + "/postgres", "-C", "port", "-D", path.Dir(j.new.Data), "--config-file=" + file}
-		_, err := j.Query(ctx, modules.Command{Argv: argv, User: postgres.Superuser})
+		_, err := j.Query(ctx, modules.Command{Argv: argv, User: pgusers.Superuser})
 		exit, refused := errors.AsType[*modules.ExitError](err)
 		if refused {
 			found.add("remove from %s the settings that PostgreSQL %d rejects: %s", file, j.plan.To, extractErrors(exit.Stderr,

@@ -11,6 +11,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/slotgap"
 	"github.com/pgrun/pgrun/roles/internal/state/upgradestate"
@@ -68,7 +69,7 @@ func (j *job) rollBackHost(ctx context.Context) error {
 }
 
 func (j *job) restoreOld(ctx context.Context, h modules.Host) error {
-	if has, _ := postgres.HoldsData(ctx, h, j.new.Data); has && j.plan.Converted != "" && !j.isNewUntouched(ctx, h) {
+	if has, _ := storage.HoldsData(ctx, h, j.new.Data); has && j.plan.Converted != "" && !j.isNewUntouched(ctx, h) {
 		return runner.Refusing("a server has run on the data in %s", j.new.Data).
 			Because("the directory may have new commits, so pgrun will not delete it").
 			Next("see \"The last resort\" in docs/major-upgrade.md")

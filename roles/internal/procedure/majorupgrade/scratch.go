@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/upgrade"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/batch"
 	"github.com/pgrun/pgrun/roles/internal/census"
@@ -49,7 +50,7 @@ func (j *job) tryScratch(ctx context.Context, h modules.Host, s *source, found *
 	}
 	// Run pg_upgrade --check only if it can log in (only postgres needs no password) and no blocker is known, since it
 	// would just report that blocker again.
-	if s.Bootstrap.Name == postgres.Superuser && len(j.findBlockers(s)) == 0 {
+	if s.Bootstrap.Name == pgusers.Superuser && len(j.findBlockers(s)) == 0 {
 		found.addError(j.runPgUpgrade(ctx, h, j.old, j.scratchNew(), s, "--check", "--old-port="+strconv.Itoa(j.old.Port)))
 	}
 	if len(*found) == 0 {

@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/postgres/tuning"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
@@ -168,6 +169,6 @@ func (s *source) settingsFor(ctx context.Context, r modules.Reader, major int) (
 		return settings, nil
 	}
 	var err error
-	settings[preloaded], err = postgres.InstalledLibraries(ctx, r, major, settings[preloaded])
+	settings[preloaded], err = tuning.InstalledLibraries(ctx, r, major, settings[preloaded])
 	return settings, err
 }

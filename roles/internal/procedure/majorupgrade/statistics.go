@@ -13,14 +13,15 @@ import (
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/reindex"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/batch"
 	"github.com/pgrun/pgrun/roles/internal/indexcheck"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
+	"github.com/pgrun/pgrun/roles/internal/postgres/objects"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/searchpath"
-	"github.com/pgrun/pgrun/roles/postgres"
 )
 
 // analyzeDatabases updates the extensions, gathers the statistics that pg_upgrade does not keep, and checks the
@@ -61,7 +62,7 @@ func (j *job) analyzeDatabases(ctx context.Context) error {
 func (j *job) updateExtensions(ctx context.Context, h modules.Host, d batch.Database) {
 	var left []error
 	err := pggauge.WatchSessions(ctx, h, "update of the extensions in "+d.Name, func(ctx context.Context) error {
-		left = d.Server.UpdateExtensions(ctx, h, d.Name)
+		left = objects.UpdateExtensions(ctx, h, d.Server, d.Name)
 		return ctx.Err()
 	})
 	if err != nil {
@@ -131,7 +132,7 @@ func (j *job) analyzeTables(ctx context.Context, h modules.Host, d batch.Databas
 	}
 	var done, standstills atomic.Int64
 	setup, activity := analyzeSettings, pggauge.Activity{
-		What: "ANALYZE of " + d.Name, Unit: "tables", Roles: []string{postgres.Superuser},
+		What: "ANALYZE of " + d.Name, Unit: "tables", Roles: []string{pgusers.Superuser},
 		Count: func(context.Context) (int64, int64) { return done.Load(), int64(len(tables)) },
 	}
 	if p == roughPass {

@@ -12,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/outage"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/state/upgradestate"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -152,7 +153,7 @@ func (j *job) retireOldData(ctx context.Context) error {
 	retire := procedure.Do("disable the old data directory", func(ctx context.Context, h modules.Host) error {
 		return j.renameOldFile(ctx, h, controlFile, retiredControlFile)
 	})
-	if linked, _ := postgres.HoldsData(ctx, j, j.new.Data); linked {
+	if linked, _ := storage.HoldsData(ctx, j, j.new.Data); linked {
 		return j.Ensure(ctx, retire, j.ensureSystemID(j.plan.NewSystem))
 	}
 	// Until the new version has a primary, this replica's old data may be the last copy.

@@ -7,10 +7,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/host/procfs"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/etcd/turn"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/runner"
@@ -160,7 +162,7 @@ func announceReboot(ctx context.Context, t *runner.Target, why string) error {
 // scheduleReboot makes the host reboot as soon as the worker has exited, so that its last replies arrive.
 func (w Work) scheduleReboot(ctx context.Context, h modules.Host, o *runner.Observer) (err error) {
 	s := state{Began: time.Now(), Kernel: o.Facts.Kernel}
-	if s.Boot, err = modules.ReadBootID(ctx, h); err != nil {
+	if s.Boot, err = procfs.ReadBootID(ctx, h); err != nil {
 		return err
 	}
 	if s.Units, err = listRunningUnits(ctx, h, o.Host); err != nil {
@@ -189,12 +191,12 @@ func abandonReboot(ctx context.Context, h modules.Host, v *runner.View) error {
 func listRunningUnits(ctx context.Context, r modules.Reader, host runner.Peer) (names []string, err error) {
 	for _, c := range host.Claims {
 		for _, name := range c.Units {
-			u, err := r.Unit(ctx, modules.UnitName(name))
+			u, err := r.Unit(ctx, linux.UnitName(name))
 			if err != nil {
 				return nil, err
 			}
 			if u.MainPID != 0 {
-				names = append(names, modules.UnitName(name))
+				names = append(names, linux.UnitName(name))
 			}
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/host/procfs"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -49,7 +50,7 @@ func readState(ctx context.Context, r modules.Reader) (s state, err error) {
 	if time.Since(s.Began) > maxStateAge {
 		return state{}, nil
 	}
-	s.currentBoot, err = modules.ReadBootID(ctx, r)
+	s.currentBoot, err = procfs.ReadBootID(ctx, r)
 	return s, err
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/host/controldata"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
@@ -125,7 +126,7 @@ func (w walReader) readHistory(ctx context.Context, timeline int) (wal.History, 
 // readWALDir runs a program on a name in pg_wal. It runs as postgres, who may have made pg_wal a link.
 func (w walReader) readWALDir(ctx context.Context, program, name string) (string, error) {
 	result, err := w.host.Exec(ctx, modules.Command{
-		Argv: []string{"/usr/bin/" + program, w.server.Data + "/pg_wal/" + name}, User: postgres.Superuser,
+		Argv: []string{"/usr/bin/" + program, w.server.Data + "/pg_wal/" + name}, User: pgusers.Superuser,
 		Verbatim: true, // a long listing must not be truncated
 	})
 	if err != nil {
@@ -160,7 +161,7 @@ func (w walReader) findLastRecord(ctx context.Context, names []string, timeline 
 		Argv: []string{
 			"bash", "-c", lastRecordScript, "bash", w.server.Bin + "/pg_waldump", "--path=" + w.server.Data + "/pg_wal",
 			"--start=" + from.String(), segment(first), segment(last),
-		}, User: postgres.Superuser,
+		}, User: pgusers.Superuser,
 	})
 	if err != nil {
 		return 0, err

@@ -12,6 +12,8 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/host/checkmode"
+	"github.com/pgrun/pgrun/internal/host/datadir"
 	"github.com/pgrun/pgrun/internal/host/postmaster"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/etcd/lostquorum"
@@ -89,7 +91,7 @@ func (b Rebuild) check(ctx context.Context, t *runner.Target) error {
 		return runner.Refusing("%s takes neither --tags nor --skip-tags", rebuildstate.Playbook).
 			Because("every member must be stopped before etcd is replaced").Next("run %s", rebuildstate.Command(without...))
 	}
-	now, _ := modules.Now(t.Reader) // check mode's reader does not retry a slow service
+	now, _ := checkmode.Now(t.Reader) // check mode's reader does not retry a slow service
 	etcd := lostquorum.Etcd(t.Observer, now.Get)
 	if rebuildstate.IsIntact(ctx, etcd, t.View, b.Prefix(t.View)) {
 		return runner.Refusing("etcd has a quorum and knows the cluster %s, so it needs no rebuild", t.Cluster).
@@ -105,7 +107,7 @@ func (b Rebuild) check(ctx context.Context, t *runner.Target) error {
 	}
 	if !slices.Contains(without, t.Host.Name) {
 		// Without its disk, the member with the newest data would look like an empty one.
-		why, err := modules.Unmounted(ctx, t, member.Paths(t.View).Data)
+		why, err := datadir.Unmounted(ctx, t, member.Paths(t.View).Data)
 		if err != nil {
 			return err
 		}

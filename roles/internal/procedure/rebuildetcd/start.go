@@ -11,13 +11,15 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/host/datadir"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/etcd/lostquorum"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/fence"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/state/rebuildstate"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -58,7 +60,7 @@ func hasUsableData(ctx context.Context, t *runner.Target, i postgres.Installatio
 		}
 		return false, err
 	}
-	return postgres.HoldsData(ctx, t, i.Data)
+	return storage.HoldsData(ctx, t, i.Data)
 }
 
 // publishPosition writes the end of this member's WAL to the new etcd.
@@ -241,7 +243,7 @@ func (b Rebuild) startReplica(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	// A replica whose disk is lost must not keep the rebuild from finishing.
-	if why, _ := modules.Unmounted(ctx, t, member.Paths(t.View).Data); why != "" {
+	if why, _ := datadir.Unmounted(ctx, t, member.Paths(t.View).Data); why != "" {
 		t.Skip(ctx, "start Patroni", why)
 		return nil
 	}

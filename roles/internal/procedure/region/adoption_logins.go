@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/internal/logins"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -21,7 +22,7 @@ func (r *adoptionReview) reviewPlainClients() {
 	switch clients := r.region.Run.plainClients; {
 	case clients.IsHidden:
 		r.announceLockout("clients that cannot use TLS will be locked out, because pki.required is set. To have them "+
-			"named here, run on the source: GRANT pg_read_all_stats TO %s;", postgres.Replicator)
+			"named here, run on the source: GRANT pg_read_all_stats TO %s;", pgusers.Replicator)
 	case len(clients.Roles) > 0:
 		r.announceLockout("these roles are connected to the source without TLS: %s. Their clients will be locked out "+
 			"unless they can use it: check their sslmode, or set pki.required: false and run `pgrun site.yml`",
@@ -32,7 +33,7 @@ func (r *adoptionReview) reviewPlainClients() {
 // reviewPasswords announces that roles with an MD5 password, or with none, will be locked out. It skips the roles whose
 // password comes from the inventory.
 func (r *adoptionReview) reviewPasswords() {
-	managed := []string{postgres.Superuser, postgres.Replicator, postgres.RewindUser, postgres.Monitor}
+	managed := []string{pgusers.Superuser, pgusers.Replicator, pgusers.RewindUser, pgusers.Monitor}
 	for _, login := range runner.Section[*postgres.Role](r.View).Logins() {
 		managed = append(managed, login.Role)
 	}

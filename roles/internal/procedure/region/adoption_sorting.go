@@ -6,6 +6,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/internal/member"
@@ -180,6 +181,6 @@ func reindexActivity(r modules.Reader, server postgres.Server, database string) 
 		return done, total
 	}
 	return pggauge.Activity{
-		What: "REINDEX in " + database, Unit: "indexes", Count: count, Roles: []string{postgres.Superuser},
+		What: "REINDEX in " + database, Unit: "indexes", Count: count, Roles: []string{pgusers.Superuser},
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/internal/member"
@@ -16,7 +17,6 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/slotgap"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -53,7 +53,7 @@ func suspendRules(ctx context.Context, h modules.Host, v *runner.View) error {
 	if err != nil {
 		return err
 	}
-	own := []string{postgres.Superuser, postgres.Replicator, postgres.RewindUser}
+	own := []string{pgusers.Superuser, pgusers.Replicator, pgusers.RewindUser}
 	var rules strings.Builder
 	for line := range strings.Lines(string(text)) {
 		const user = 2
@@ -91,7 +91,7 @@ func unblockClients(ctx context.Context, t *runner.Target) error {
 // loadRules writes pg_hba.conf. If the server is running, it reloads the server and then runs the script.
 func loadRules(ctx context.Context, h modules.Host, v *runner.View, rules, then string) error {
 	err := h.WriteFile(ctx, modules.Content{Path: hbaPath(v), Data: []byte(rules),
-		Attributes: modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o600}})
+		Attributes: modules.Attributes{Owner: pgusers.Superuser, Group: pgusers.Superuser, Mode: 0o600}})
 	if err != nil {
 		return err
 	}

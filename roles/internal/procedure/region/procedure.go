@@ -11,7 +11,6 @@ import (
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/journal"
 	"github.com/pgrun/pgrun/roles/internal/etcd/lostquorum"
 	"github.com/pgrun/pgrun/roles/internal/member"
@@ -151,7 +150,7 @@ func (g Region) readAction(do step) action {
 		if j.side, _, err = g.ReadSide(ctx, t.Get, t.View); err != nil {
 			return err
 		}
-		if j.open, err = journal.Read(ctx, api.Of(t.View, t.Get), t.View); err != nil {
+		if j.open, err = journal.Read(ctx, t, t.View); err != nil {
 			return err
 		}
 		if err := importstate.RefuseOther(j.open); err != nil {

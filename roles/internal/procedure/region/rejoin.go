@@ -8,9 +8,10 @@ import (
 
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/internal/guard/partner"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/footprint"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/fence"
@@ -201,7 +202,7 @@ func (j *job) moveLinked(ctx context.Context, h modules.Host, link, suffix strin
 	}
 	mv := modules.Command{Argv: []string{"mv", "--no-target-directory", "--", stat.Target, stat.Target + suffix}}
 	if !slices.Contains(runner.Section[*postgres.Role](j.View).Locations(), stat.Target) {
-		mv.User = postgres.Superuser
+		mv.User = pgusers.Superuser
 	}
 	if moved, _ := modules.Lookup(ctx, h, stat.Target+suffix); moved == nil {
 		if _, err := h.Exec(ctx, mv); err != nil {
@@ -212,7 +213,7 @@ func (j *job) moveLinked(ctx context.Context, h modules.Host, link, suffix strin
 }
 
 func asPostgres(ctx context.Context, h modules.Host, argv ...string) error {
-	_, err := h.Exec(ctx, modules.Command{Argv: argv, User: postgres.Superuser})
+	_, err := h.Exec(ctx, modules.Command{Argv: argv, User: pgusers.Superuser})
 	return err
 }
 

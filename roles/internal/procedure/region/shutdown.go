@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
@@ -147,7 +148,7 @@ func (j *job) lastRecord(ctx context.Context, h modules.Host, end int64) (string
 	// previous segment has no valid pages.
 	const page = 8192
 	for _, start := range []int64{end - maxCheckpointBytes, (end - 1) / page * page} {
-		result, err := h.Exec(ctx, modules.Command{User: postgres.Superuser, Argv: []string{
+		result, err := h.Exec(ctx, modules.Command{User: pgusers.Superuser, Argv: []string{
 			pg.Bin + "/pg_waldump", "--path=" + pg.Data + "/pg_wal", "--timeline=" + strconv.Itoa(node.Timeline),
 			"--start=" + formatLSN(start), "--end=" + formatLSN(end),
 		}})

@@ -8,17 +8,19 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
+	"github.com/pgrun/pgrun/internal/service/etcd/journalkey"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/journal"
 	"github.com/pgrun/pgrun/roles/internal/etcd/lostquorum"
+	"github.com/pgrun/pgrun/roles/internal/logins"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/state/importstate"
 	"github.com/pgrun/pgrun/roles/internal/state/upgradestate"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -26,7 +28,7 @@ import (
 const lostLeader = "a lost leader"
 
 // memberRule begins the pg_hba rule that site.yml writes for the address of each member.
-const memberRule = "host replication " + postgres.Replicator + " "
+const memberRule = "host replication " + pgusers.Replicator + " "
 
 // survivorState is what a surviving member has found in the check of recover-quorum.yml.
 type survivorState struct {
@@ -82,7 +84,7 @@ func (g Region) checkSurvivor(ctx context.Context, t *runner.Target) error {
 	if err := lostquorum.RefuseVisible(ctx, t.Observer, unlisted...); err != nil {
 		return err
 	}
-	hasData, err := postgres.HoldsData(ctx, t, member.Paths(t.View).Data)
+	hasData, err := storage.HoldsData(ctx, t, member.Paths(t.View).Data)
 	if err != nil {
 		return err
 	}
@@ -126,8 +128,8 @@ func findUnlisted(v *runner.View, rules []string) (unlisted []lostquorum.Member)
 func withPlainMemberRules(rules []string) []string {
 	plain := slices.Clone(rules)
 	for i, rule := range rules {
-		tail, isTLS := strings.CutPrefix(rule, "hostssl replication "+postgres.Replicator+" ")
-		if isTLS && slices.Contains(rules, "hostssl postgres "+postgres.Probe+" "+tail) {
+		tail, isTLS := strings.CutPrefix(rule, "hostssl replication "+pgusers.Replicator+" ")
+		if isTLS && slices.Contains(rules, "hostssl postgres "+pgusers.Probe+" "+tail) {
 			plain[i] = memberRule + tail
 		}
 	}
@@ -185,7 +187,7 @@ func (g Region) planRecovery(ctx context.Context, t *runner.Target) error {
 //
 // Bounded: the resume is one request to Patroni. The other waits are the kit's.
 func (g Region) startSurvivor(ctx context.Context, t *runner.Target) error {
-	open, err := journal.Read(ctx, lostquorum.Etcd(t.Observer, t.Get), t.View)
+	open, err := journalkey.Read(ctx, lostquorum.Etcd(t.Observer, t.Get), t.View)
 	if err != nil {
 		return err
 	}
@@ -335,7 +337,7 @@ func closeRecovery(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	for _, p := range lostquorum.Reached(t.Observer, "postgres") {
-		admits := func(rule string) bool { return strings.HasPrefix(rule, memberRule+postgres.Single(p)+" ") }
+		admits := func(rule string) bool { return strings.HasPrefix(rule, memberRule+logins.HostPrefix(p)+" ") }
 		if !slices.ContainsFunc(withPlainMemberRules(own.PostgreSQL.HBA), admits) {
 			t.EndRun()
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/internal/service/naming"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
@@ -98,7 +99,7 @@ func (g Region) clearStandbyNames(t *runner.Target) modules.Module {
 		if err != nil {
 			return nil, err
 		}
-		if !apt.Older(version, "4") {
+		if !versions.Older(version, "4") {
 			return nil, nil
 		}
 		why, err := commits.Met(ctx, r)

@@ -14,11 +14,11 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
+	"github.com/pgrun/pgrun/internal/service/etcd/etcdtest"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/etcd"
-	"github.com/pgrun/pgrun/roles/etcd/api"
-	"github.com/pgrun/pgrun/roles/etcd/api/etcdtest"
 	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/internal/procedure/attach"
 	"github.com/pgrun/pgrun/roles/internal/state/regionstate"

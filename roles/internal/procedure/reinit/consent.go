@@ -10,7 +10,7 @@ import (
 	"github.com/pgrun/pgrun/internal/host/controldata"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/roles/internal/member"
-	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -24,7 +24,7 @@ func RequireConsent(ctx context.Context, t *runner.Target) error {
 		return nil
 	}
 	paths := member.Paths(t.View)
-	if has, err := postgres.HoldsData(ctx, t, paths.Data); !has {
+	if has, err := storage.HoldsData(ctx, t, paths.Data); !has {
 		return err
 	}
 	control, err := controldata.Read(ctx, t, paths.Bin, paths.Data)

@@ -8,18 +8,19 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/host/controldata"
+	"github.com/pgrun/pgrun/internal/host/datadir"
 	"github.com/pgrun/pgrun/internal/host/postmaster"
 	"github.com/pgrun/pgrun/internal/host/procfs"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/journal"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/patroni/founding"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/roles/internal/state/importstate"
 	"github.com/pgrun/pgrun/roles/internal/state/upgradestate"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -41,7 +42,7 @@ func (w Replica) Prepare(ctx context.Context, r modules.Reader) (Plan, error) {
 		return Plan{}, err
 	}
 	p := Plan{Leader: leader, data: paths.Data}
-	if p.HasControl, err = postgres.HoldsData(ctx, r, paths.Data); err != nil {
+	if p.HasControl, err = storage.HoldsData(ctx, r, paths.Data); err != nil {
 		return Plan{}, err
 	}
 	if p.HasControl {
@@ -82,7 +83,7 @@ func (w Replica) refuseUnconfigured(ctx context.Context, r modules.Reader) error
 // refuseProcedure refuses during a restore, an upgrade and the like. They stop members on purpose, and may need their
 // data to roll back.
 func (w Replica) refuseProcedure(ctx context.Context, r modules.Reader) error {
-	open, err := journal.Read(ctx, api.Of(w.View, r.Get), w.View)
+	open, err := journal.Read(ctx, r, w.View)
 	if err != nil {
 		return fmt.Errorf("cannot read the procedure state in etcd: %w", err)
 	}
@@ -178,12 +179,12 @@ func refuseLeftovers(ctx context.Context, r modules.Reader) error {
 
 // refuseUnmounted refuses a directory whose disk is missing: its data is not lost, and the copy would fill another.
 func refuseUnmounted(ctx context.Context, r modules.Reader, dir string) error {
-	why, err := modules.Unmounted(ctx, r, dir)
+	why, err := datadir.Unmounted(ctx, r, dir)
 	if err != nil {
 		return err
 	}
 	if why == "" {
-		if why, err = modules.UnmountedInFstab(ctx, r, dir); err != nil {
+		if why, err = datadir.UnmountedInFstab(ctx, r, dir); err != nil {
 			return err
 		}
 	}

@@ -9,9 +9,11 @@ import (
 
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/replica"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/deletion"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -22,7 +24,7 @@ import (
 func clearPartialClone(ctx context.Context, t *runner.Target, locations []string) (found bool, err error) {
 	major := runner.Section[*cluster.Role](t.View).PostgresVersion
 	paths := runner.Section[*postgres.Role](t.View).Paths(major, t.Cluster)
-	whole, err := postgres.HoldsData(ctx, t, paths.Data)
+	whole, err := storage.HoldsData(ctx, t, paths.Data)
 	if err != nil {
 		return false, err
 	}
@@ -52,7 +54,7 @@ func clearPartialClone(ctx context.Context, t *runner.Target, locations []string
 
 func deleteLeftovers(paths []string) modules.Change {
 	remove := func(ctx context.Context, h modules.Host) error {
-		return deletion.Job{User: postgres.Superuser}.Delete(ctx, h, paths...)
+		return deletion.Job{User: pgusers.Superuser}.Delete(ctx, h, paths...)
 	}
 	return modules.Change{Summary: "deleted", Deadline: gauge.Deadline, Apply: remove,
 		Label: modules.Verb("delete").Of("leftover WAL and tablespaces")}

@@ -11,15 +11,18 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/rounds"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/host/controldata"
 	"github.com/pgrun/pgrun/internal/hostcmd/replica"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/deletion"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -83,7 +86,7 @@ func (p Plan) String() string {
 
 // listFiles adds the member's tablespaces, WAL and data directory to the plan.
 func (w Replica) listFiles(ctx context.Context, r modules.Reader, p *Plan) error {
-	tablespaces, err := postgres.TablespacesOf(ctx, r, p.data)
+	tablespaces, err := storage.TablespacesOf(ctx, r, p.data)
 	if err != nil {
 		return err
 	}
@@ -181,7 +184,7 @@ func (w Replica) stopAndDelete(ctx context.Context, h modules.Host) error {
 		return err
 	}
 	// Until now, Patroni could have started PostgreSQL, or taken the leader lock.
-	modules.EndRound(ctx)
+	rounds.End(ctx)
 	plan, err := w.Prepare(ctx, h)
 	if err != nil {
 		return err
@@ -200,11 +203,11 @@ func (w Replica) stopAndDelete(ctx context.Context, h modules.Host) error {
 	if plan.KeepsTables { // a later run keeps them too. On a full disk it may not, which only takes longer
 		_ = runAsPostgres(ctx, h, "touch", plan.data+"/"+replica.Manifest)
 	}
-	return deletion.Job{User: postgres.Superuser}.Delete(ctx, h, plan.entries...)
+	return deletion.Job{User: pgusers.Superuser}.Delete(ctx, h, plan.entries...)
 }
 
 // runAsPostgres avoids root, because postgres could have placed links in its directories.
 func runAsPostgres(ctx context.Context, h modules.Host, argv ...string) error {
-	_, err := h.Exec(ctx, modules.Command{Argv: argv, User: postgres.Superuser, Deadline: gauge.Deadline})
+	_, err := h.Exec(ctx, modules.Command{Argv: argv, User: pgusers.Superuser, Deadline: gauge.Deadline})
 	return err
 }

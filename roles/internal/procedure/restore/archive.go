@@ -10,11 +10,11 @@ import (
 
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/host/controldata"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -209,7 +209,7 @@ func (j *job) pushAll(ctx context.Context, h modules.Host, segments []string) er
 	for i, name := range segments {
 		gauge.Report(ctx, gauge.Reading{What: "archiving", Unit: "segments", Done: int64(i), Total: int64(len(segments))})
 		dir := j.server.Data + "/pg_wal/"
-		if _, err := h.Exec(ctx, modules.Command{Argv: []string{walScript, "push", dir + name}, User: postgres.Superuser,
+		if _, err := h.Exec(ctx, modules.Command{Argv: []string{walScript, "push", dir + name}, User: pgusers.Superuser,
 			Dir: j.server.Data, Deadline: gauge.Standstill}); err != nil {
 			if len(j.segmentsToPush(ctx, h, []string{name})) > 0 {
 				return err

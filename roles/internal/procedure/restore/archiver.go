@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
-	"github.com/pgrun/pgrun/roles/postgres"
 )
 
 // maxBacklog is how many segments may wait for an archiver that keeps up.
@@ -77,7 +77,7 @@ func (j *job) flushArchive(ctx context.Context, h modules.Host) error {
 		return err
 	}
 	_, err := h.Exec(ctx, modules.Command{
-		Argv: []string{"pgbackrest", "check", "--stanza=" + j.Cluster}, User: postgres.Superuser, Deadline: 3 * time.Minute,
+		Argv: []string{"pgbackrest", "check", "--stanza=" + j.Cluster}, User: pgusers.Superuser, Deadline: 3 * time.Minute,
 	})
 	return repo.Explain(repo.AwaitSegment(ctx, h, repo.Of(j.View), err))
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/internal/pgtext"
@@ -68,7 +69,7 @@ func (p *cloneCopy) detachFromSource(ctx context.Context, h modules.Host) error 
 	if err != nil {
 		return err
 	}
-	managed := []string{postgres.Superuser, postgres.Replicator, postgres.RewindUser, postgres.Probe, "pgbouncer"}
+	managed := []string{pgusers.Superuser, pgusers.Replicator, pgusers.RewindUser, pgusers.Probe, "pgbouncer"}
 	for _, login := range runner.Section[*postgres.Role](p.View).Logins() {
 		managed = append(managed, login.Role)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/clonesource"
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/internal/pg/walindex"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
@@ -21,10 +22,11 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/locales"
+	"github.com/pgrun/pgrun/roles/internal/postgres/pgserver"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/state/clonestate"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -195,7 +197,7 @@ func (p *cloneCopy) copyOwnFile(ctx context.Context, h modules.Host, name string
 }
 
 func (j *job) writeIntoCopy(ctx context.Context, h modules.Host, name, text string) error {
-	private := modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o600}
+	private := modules.Attributes{Owner: pgusers.Superuser, Group: pgusers.Superuser, Mode: 0o600}
 	return h.WriteFile(ctx, modules.Content{Path: j.restoredDir() + name, Data: []byte(text), Attributes: private})
 }
 
@@ -239,7 +241,7 @@ func (p *cloneCopy) awaitCopy(ctx context.Context, h modules.Host) error {
 		}
 		// No query, since no database may open before its locale is generated.
 		argv := []string{p.server.Bin + "/pg_isready", "-h", p.restoredDir(), "-p", strconv.Itoa(p.server.Port)}
-		if _, err := r.Query(ctx, modules.Command{Argv: argv, User: postgres.Superuser}); err != nil {
+		if _, err := r.Query(ctx, modules.Command{Argv: argv, User: pgusers.Superuser}); err != nil {
 			return "it is replaying WAL", nil
 		}
 		return "", nil
@@ -262,7 +264,7 @@ var missingLocale = regexp.MustCompile(`LC_(?:COLLATE|CTYPE)\W+([\w.@-]+)`)
 func (p *cloneCopy) generateLocales(ctx context.Context) error {
 	server := p.serverIn(p.restoredDir())
 	for range 3 {
-		use, _ := server.LocaleUse(ctx, p) // the next step reports a server that does not respond
+		use, _ := pgserver.ReadLocaleUse(ctx, p, server) // the next step reports a server that does not respond
 		p.result.Locales = use.Names()
 		if use.Shut {
 			_, err := server.Read(ctx, p, "postgres", "SELECT;", nil)
@@ -271,7 +273,7 @@ func (p *cloneCopy) generateLocales(ctx context.Context) error {
 				return err
 			}
 			p.result.Locales = found[1:]
-		} else if len(server.UnseenLocales(ctx, p, p.result.Locales)) == 0 {
+		} else if len(pgserver.UnseenLocales(ctx, p, server, p.result.Locales)) == 0 {
 			return nil
 		}
 		if err := (locales.Wanted{Used: p.result.Locales}).Ensure(ctx, p.Target); err != nil {
@@ -294,7 +296,7 @@ func (p *cloneCopy) renewIdentifier(ctx context.Context, h modules.Host) error {
 	for _, argv := range [][]string{
 		program.Argv(clonesource.NewIdentifier(), p.restoredDir()), {p.server.Bin + "/pg_resetwal", p.restoredDir()},
 	} {
-		command := modules.Command{Argv: argv, User: postgres.Superuser, Deadline: gauge.Standstill}
+		command := modules.Command{Argv: argv, User: pgusers.Superuser, Deadline: gauge.Standstill}
 		if _, err := h.Exec(ctx, command); err != nil {
 			return err
 		}
@@ -317,7 +319,7 @@ func (p *cloneCopy) completeCopy(ctx context.Context, h modules.Host) error {
 	if err := applyInOrder(ctx, h, p.startCopy, p.verifyDetached, finalize, p.stopCopy); err != nil {
 		return err
 	}
-	links, err := postgres.TablespaceLinks(ctx, h, p.restoredDir())
+	links, err := storage.TablespaceLinks(ctx, h, p.restoredDir())
 	if err != nil {
 		return err
 	}

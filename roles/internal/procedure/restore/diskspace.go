@@ -13,16 +13,18 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/quote"
+	"github.com/pgrun/pgrun/internal/host/datadir"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
-	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // refuseMount refuses a data directory that is a mount point, since it cannot be renamed.
 func (j *job) refuseMount(ctx context.Context) error {
-	disk, err := postgres.MountedAt(ctx, j, j.server.Data)
+	disk, err := storage.MountedAt(ctx, j, j.server.Data)
 	if err != nil || disk == "" {
 		return err
 	}
@@ -66,22 +68,22 @@ func (j *job) whyNotReplaceable(ctx context.Context, dir string) (string, error)
 	if strings.HasPrefix(dir, j.server.Data+"/") {
 		return "it is inside the data directory", nil
 	}
-	if why, err := modules.Unmounted(ctx, j, dir); err != nil || why != "" {
+	if why, err := datadir.Unmounted(ctx, j, dir); err != nil || why != "" {
 		return why, err
 	}
-	if why, err := postgres.Immovable(ctx, j, dir); err != nil || why != "" {
+	if why, err := storage.Immovable(ctx, j, dir); err != nil || why != "" {
 		return why, err
 	}
 	// The path is untrusted: root moves and creates these directories, but postgres can change the links that point to
 	// them.
-	owner, err := modules.SomebodyElses(ctx, j, dir, postgres.Superuser)
+	owner, err := datadir.SomebodyElses(ctx, j, dir, pgusers.Superuser)
 	if err != nil || owner != "" {
 		return "it belongs to " + owner, err
 	}
-	if stat, err := modules.Lookup(ctx, j, dir); err != nil || stat != nil && stat.Owner == postgres.Superuser {
+	if stat, err := modules.Lookup(ctx, j, dir); err != nil || stat != nil && stat.Owner == pgusers.Superuser {
 		return "", err
 	}
-	return modules.SystemFolder(dir), nil
+	return datadir.SystemFolder(dir), nil
 }
 
 // refuseDeletion refuses to delete the replicas' data while there is no leader, since a replica may have the newest

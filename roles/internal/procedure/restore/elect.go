@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
@@ -18,7 +19,6 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/state/restorestate"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -202,7 +202,7 @@ func (j *job) lastReceivedLSN(ctx context.Context, h modules.Host, timeline int,
 	result, err := pggauge.Activity{What: "search for the end of the WAL"}.Exec(ctx, h, modules.Command{Argv: []string{
 		"sh", "-c", `"$@" | tail -n 1`, "sh", j.server.Bin + "/pg_waldump",
 		"--path=" + j.server.Data + "/pg_wal", "--timeline=" + strconv.Itoa(timeline), "--start=" + replayed.String(),
-	}, User: postgres.Superuser})
+	}, User: pgusers.Superuser})
 	if err != nil {
 		return 0, err
 	}

@@ -10,11 +10,12 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 	"github.com/pgrun/pgrun/roles/internal/deletion"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
-	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 )
 
 var restoreSuffixes = regexp.MustCompile(`\.(restored|before-\d{8}-\d{6})$`)
@@ -24,14 +25,14 @@ func livePath(dir string) string { return restoreSuffixes.ReplaceAllString(dir, 
 
 // externalLinks returns the tablespace and WAL links in a data directory. It ignores a WAL link whose target is not in
 // the inventory, because the restored data does not use that directory.
-func (j *job) externalLinks(ctx context.Context, r modules.Reader, data string) ([]postgres.Link, error) {
-	links, err := postgres.TablespaceLinks(ctx, r, data)
+func (j *job) externalLinks(ctx context.Context, r modules.Reader, data string) ([]storage.Link, error) {
+	links, err := storage.TablespaceLinks(ctx, r, data)
 	if err != nil || j.wal == "" {
 		return links, err
 	}
 	stat, err := modules.Lookup(ctx, r, data+"/pg_wal")
 	if stat != nil && livePath(path.Clean(stat.Target)) == j.wal {
-		links = append(links, postgres.Link{Path: data + "/pg_wal", Target: path.Clean(stat.Target)})
+		links = append(links, storage.Link{Path: data + "/pg_wal", Target: path.Clean(stat.Target)})
 	}
 	return links, err
 }
@@ -79,16 +80,16 @@ func hasEntries(ctx context.Context, r modules.Reader, dir string) (bool, error)
 // removeAll needs root at the end: the parent of a tablespace's directory may belong to root.
 func removeAll(ctx context.Context, h modules.Host, dirs ...string) error {
 	activity := pggauge.Activity{What: "deletion of " + strings.Join(dirs, ", ")}
-	return deletion.Job{User: postgres.Superuser, RootFinishes: true, Exec: activity.Exec}.Delete(ctx, h, dirs...)
+	return deletion.Job{User: pgusers.Superuser, RootFinishes: true, Exec: activity.Exec}.Delete(ctx, h, dirs...)
 }
 
 // retargetLink points a link to a new target. pgBackRest and pg_rewind require postgres to own the link.
-func retargetLink(ctx context.Context, h modules.Host, link postgres.Link, to string) error {
+func retargetLink(ctx context.Context, h modules.Host, link storage.Link, to string) error {
 	if link.Target == to {
 		return nil
 	}
 	argv := []string{"ln", "--symbolic", "--force", "--no-target-directory", to, link.Path}
-	_, err := h.Exec(ctx, modules.Command{Argv: argv, User: postgres.Superuser})
+	_, err := h.Exec(ctx, modules.Command{Argv: argv, User: pgusers.Superuser})
 	return err
 }
 
@@ -311,7 +312,7 @@ func (j *job) rollBackDir(ctx context.Context, h modules.Host, dir string) error
 func (j *job) clearNewTablespace(ctx context.Context, h modules.Host, dir string) error {
 	uses := func(data string) (bool, error) {
 		links, err := j.externalLinks(ctx, h, data)
-		return slices.ContainsFunc(links, func(l postgres.Link) bool { return livePath(l.Target) == dir }), err
+		return slices.ContainsFunc(links, func(l storage.Link) bool { return livePath(l.Target) == dir }), err
 	}
 	former, err := uses(j.plan.Former(j.server.Data))
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
@@ -31,7 +32,7 @@ type disks struct {
 // twoClusters has old and restored data. Both have WAL and tablespace 1, and each has one more tablespace.
 func twoClusters(t *testing.T) *disks {
 	d := &disks{Host: fake.New(), t: t, left: -1}
-	d.AddUser(postgres.Superuser, 105, "/var/lib/postgresql", "/bin/sh")
+	d.AddUser(pgusers.Superuser, 105, "/var/lib/postgresql", "/bin/sh")
 	d.j = &job{
 		Target: &runner.Target{Observer: &runner.Observer{View: &runner.View{}, Reader: d.Host}},
 		server: postgres.Server{Data: pgdata}, wal: "/wal/17/orders", locations: []string{"/ts/both", "/ts/unused"},

@@ -9,12 +9,12 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/hostcmd/archive"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/program"
-	"github.com/pgrun/pgrun/roles/postgres"
 )
 
 // restoreCommand returns the restore_command that the restored server uses until Patroni sets its own. The pgrun binary
@@ -31,7 +31,7 @@ func (j *job) restoreCommand() string {
 // a history file for that timeline, it is reused, because overwriting it would make the timeline's WAL unusable.
 func (j *job) reserveTimeline(ctx context.Context, h modules.Host, name string) error {
 	wal := j.walDirOf(ctx, h, j.server.Data) + "/"
-	private := modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o600}
+	private := modules.Attributes{Owner: pgusers.Superuser, Group: pgusers.Superuser, Mode: 0o600}
 	found, err := j.fetchFromArchive(ctx, h, name, wal+name)
 	if err == nil && !found {
 		err = h.WriteFile(ctx, modules.Content{Path: wal + name, Data: []byte("1\t0/1\ta restore that was given up\n"),
@@ -50,7 +50,7 @@ func (j *job) fetchFromArchive(ctx context.Context, h modules.Host, name, to str
 	}
 	_, err := h.Exec(ctx, modules.Command{
 		Argv: program.Argv(archive.GetWAL(), j.Cluster, j.repoList(), name, to),
-		User: postgres.Superuser, Dir: j.server.Data, Deadline: 5 * time.Minute,
+		User: pgusers.Superuser, Dir: j.server.Data, Deadline: 5 * time.Minute,
 	})
 	var exit *modules.ExitError
 	if errors.As(err, &exit) && exit.Code == 1 {

@@ -8,10 +8,10 @@ import (
 	"io/fs"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/internal/pgtext"
-	"github.com/pgrun/pgrun/roles/postgres"
 )
 
 // Restored data has the roles of its time, also passwords that have leaked since, and roles that were locked. So the
@@ -158,7 +158,7 @@ func (j *job) carryOverRoles(ctx context.Context, h modules.Host) error {
 		}
 		saved = &savedRoles{Roles: json.RawMessage("[]"), Memberships: json.RawMessage("[]")}
 	}
-	own, err := json.Marshal([]string{postgres.Replicator, postgres.RewindUser, postgres.Probe, "pgbouncer"})
+	own, err := json.Marshal([]string{pgusers.Replicator, pgusers.RewindUser, pgusers.Probe, "pgbouncer"})
 	if err != nil {
 		return err
 	}

@@ -9,10 +9,10 @@ import (
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/guard/override"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/backups/owner"
 	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -26,7 +26,7 @@ const ownerStoppedMarker = "unowned"
 
 var (
 	// memberRule matches each member's line in pg_hba.conf. The lines for a partner cluster use hostssl.
-	memberRule  = regexp.MustCompile(`(?m)^host all ` + postgres.RewindUser + ` (\S+)/(?:32|128) `)
+	memberRule  = regexp.MustCompile(`(?m)^host all ` + pgusers.RewindUser + ` (\S+)/(?:32|128) `)
 	portSetting = regexp.MustCompile(`(?m)^port = '?(\d+)`)
 )
 

@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/census"
-	"github.com/pgrun/pgrun/roles/postgres"
 )
 
 // The restoring host keeps two censuses (catalog snapshots): one of the current data, and one of the restored data at
@@ -115,7 +115,7 @@ func notInWAL() census.Plan {
 
 // ownPasswords covers the passwords of Patroni's roles, which the restore sets after its census.
 func ownPasswords() census.Change {
-	own := []string{postgres.Superuser, postgres.Replicator, postgres.RewindUser}
+	own := []string{pgusers.Superuser, pgusers.Replicator, pgusers.RewindUser}
 	return census.Change{Kind: census.KindRole, Property: census.Verifier, Labels: own}
 }
 

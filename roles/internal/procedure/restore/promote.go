@@ -11,11 +11,14 @@ import (
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/host/controldata"
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
+	"github.com/pgrun/pgrun/roles/internal/postgres/objects"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/roles/internal/slotgap"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
@@ -138,7 +141,7 @@ func (j *job) startIsolated(ctx context.Context, h modules.Host, data string, ba
 	unit := []string{
 		"systemd-run", "--quiet", "--collect", "--unit=" + restorekit.RecoveryUnit,
 		"--description=PostgreSQL ends its recovery",
-		"--uid=" + postgres.Superuser, "--gid=" + postgres.Superuser, "--property=Type=notify",
+		"--uid=" + pgusers.Superuser, "--gid=" + pgusers.Superuser, "--property=Type=notify",
 		"--property=TimeoutStartSec=infinity", "--property=TimeoutStopSec=infinity", "--property=KillSignal=SIGINT",
 	}
 	return j.watchServer(ctx, h, data, func(ctx context.Context) error {
@@ -173,8 +176,8 @@ func (j *job) syncPatroniPasswords(ctx context.Context, h modules.Host, data str
 	if err != nil {
 		return err
 	}
-	own := postgres.Own(passwords["superuser"], passwords["replication"], passwords["rewind"])
-	for _, step := range postgres.Admitted(j.Target, j.serverIn(data), own) {
+	own := objects.Own(passwords["superuser"], passwords["replication"], passwords["rewind"])
+	for _, step := range objects.Admitted(j.Target, j.serverIn(data), own) {
 		change, err := step.Check(ctx, h)
 		if err != nil {
 			return err
@@ -302,7 +305,7 @@ func resetPatroniKey(ctx context.Context, etcd api.Client, kv api.KeyValue, name
 // dropUncommitted removes the link and directory left by a CREATE TABLESPACE that was replayed without its commit. This
 // happens in a restore to just before that commit. pgBackRest refuses to back up data that contains such a link.
 func (j *job) dropUncommitted(ctx context.Context, h modules.Host, data string) error {
-	links, err := postgres.TablespaceLinks(ctx, h, data)
+	links, err := storage.TablespaceLinks(ctx, h, data)
 	if err != nil || len(links) == 0 || data != j.restoredDir() {
 		return err
 	}
@@ -315,7 +318,7 @@ func (j *job) dropUncommitted(ctx context.Context, h modules.Host, data string) 
 }
 
 func dropTablespacesExcept(ctx context.Context, h modules.Host, data string, known []string) error {
-	links, err := postgres.TablespaceLinks(ctx, h, data)
+	links, err := storage.TablespaceLinks(ctx, h, data)
 	if err != nil {
 		return err
 	}

@@ -5,12 +5,12 @@ import (
 	"errors"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member/memberwatch"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/program"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -129,7 +129,7 @@ func refuseLostCopy(dir string) error {
 
 // dataDirAttributes returns the owner and mode of a data directory.
 func dataDirAttributes() modules.Attributes {
-	return modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o700}
+	return modules.Attributes{Owner: pgusers.Superuser, Group: pgusers.Superuser, Mode: 0o700}
 }
 
 // moveAside renames the old data directory. If there is none, it creates an empty directory at the destination to mark

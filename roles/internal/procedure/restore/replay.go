@@ -12,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/archive"
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/internal/hostcmd/walscan"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
@@ -20,7 +21,6 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
 	"github.com/pgrun/pgrun/roles/internal/program"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -182,7 +182,7 @@ func (j *job) findStop(ctx context.Context, h modules.Host) (wal.LSN, error) {
 		Timeline: timeline, Time: j.target.at,
 	}
 	result, err := pggauge.Activity{What: "search in the archive"}.Exec(ctx, h, modules.Command{
-		Argv: program.Argv(walscan.FindStop(), search.Args()...), User: postgres.Superuser, Env: j.repoClient().Env(),
+		Argv: program.Argv(walscan.FindStop(), search.Args()...), User: pgusers.Superuser, Env: j.repoClient().Env(),
 	})
 	if restorekit.IsTargetUnreached(err) && j.hasSkippedArchiving {
 		j.hasSkippedArchiving = false

@@ -11,11 +11,11 @@ import (
 
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/pg/wal"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/roles/internal/state/restorestate"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -187,7 +187,7 @@ func (j *job) readFork(ctx context.Context) (*fork, error) {
 }
 
 func listTablespaces(ctx context.Context, r modules.Reader, data string) (oids []string, _ error) {
-	links, err := postgres.TablespaceLinks(ctx, r, data)
+	links, err := storage.TablespaceLinks(ctx, r, data)
 	for _, link := range links {
 		oids = append(oids, path.Base(link.Path))
 	}

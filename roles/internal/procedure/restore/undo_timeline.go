@@ -7,10 +7,10 @@ import (
 
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/host/controldata"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/program"
-	"github.com/pgrun/pgrun/roles/postgres"
 )
 
 // rollbackTimelineSteps starts a new timeline on the old data. This is needed if the restoring host was lost after it
@@ -44,8 +44,8 @@ func (j *job) rollbackTimelineSteps(ctx context.Context) ([]modules.Module, erro
 		program.Install(),
 		j.skipTimelines(on),
 		modules.File{Path: j.server.Data + "/standby.signal", Absent: true},
-		modules.File{Path: j.server.Data + "/recovery.signal", Attributes: modules.Attributes{Owner: postgres.Superuser,
-			Group: postgres.Superuser, Mode: 0o600}},
+		modules.File{Path: j.server.Data + "/recovery.signal", Attributes: modules.Attributes{Owner: pgusers.Superuser,
+			Group: pgusers.Superuser, Mode: 0o600}},
 		j.endOfRecovery(func(ctx context.Context, h modules.Host) error {
 			settings := map[string]string{"recovery_target_timeline": strconv.Itoa(on), "restore_command": command}
 			if err := j.startPromotion(ctx, h, j.server.Data, settings); err != nil {

@@ -11,15 +11,16 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 	jobs "github.com/pgrun/pgrun/roles/internal/job"
 	"github.com/pgrun/pgrun/roles/internal/journald"
-	"github.com/pgrun/pgrun/roles/postgres"
 )
 
 const (
@@ -86,7 +87,7 @@ func parseFailure(unit string, log []string) error {
 		return nil
 	}
 	output := slices.DeleteFunc(log, func(line string) bool { return strings.Contains(line, unit) }) // systemd's
-	return &modules.ExitError{Argv: []string{unit}, Code: code, Stderr: modules.LastLines(strings.Join(output, "\n"), 20)}
+	return &modules.ExitError{Argv: []string{unit}, Code: code, Stderr: quote.LastLines(strings.Join(output, "\n"), 20)}
 }
 
 var routineLine = regexp.MustCompile(`(?m)^.*\b(LOG|HINT|CONTEXT):  .*\n?`)
@@ -107,7 +108,7 @@ func (j *job) startStage(ctx context.Context, h modules.Host, s *stage, result s
 	done := j.markerPath(s.marker)
 	s.Command = []string{
 		"systemd-run", "--no-block", "--quiet", "--collect", "--unit=" + s.Unit, "--description=" + s.What,
-		"--uid=" + postgres.Superuser, "--gid=" + postgres.Superuser, "--setenv=LANG=C.UTF-8", "--property=Type=oneshot",
+		"--uid=" + pgusers.Superuser, "--gid=" + pgusers.Superuser, "--setenv=LANG=C.UTF-8", "--property=Type=oneshot",
 		"--property=KillSignal=SIGINT", "--property=LogRateLimitIntervalSec=0",
 		fmt.Sprintf("--property=ExecStartPost=+/bin/mv --no-target-directory %q %q", done+pendingSuffix, done),
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/host/checkmode"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -62,7 +63,7 @@ func findClients(ctx context.Context, o *runner.Observer) (clients []string, _ e
 func readClientConnections(ctx context.Context, o *runner.Observer) (map[connection]bool, error) {
 	const established = "01"
 	found := map[connection]bool{}
-	now, _ := modules.Now(o.Reader)
+	now, _ := checkmode.Now(o.Reader)
 	for _, table := range []string{"/proc/net/tcp", "/proc/net/tcp6"} {
 		text, err := now.ReadFile(ctx, table, 64<<20)
 		if errors.Is(err, fs.ErrNotExist) { // no IPv6

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/guard/override"
+	"github.com/pgrun/pgrun/internal/host/datadir"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/footprint"
 	"github.com/pgrun/pgrun/roles/internal/state/downtime"
@@ -57,7 +58,7 @@ func selectPresent(
 // refuseUnsafe refuses to delete a directory of the system, or one that contains something that must remain.
 func refuseUnsafe(f runner.Footprint, kept []string) error {
 	for _, dir := range f.Data {
-		if !path.IsAbs(dir) || path.Clean(dir) != dir || modules.SystemFolder(dir) != "" {
+		if !path.IsAbs(dir) || path.Clean(dir) != dir || datadir.SystemFolder(dir) != "" {
 			return runner.Refusing("%q is not a data directory that pgrun deletes", dir).
 				Next("delete the cluster's data there by hand, and run this again")
 		}
@@ -80,7 +81,7 @@ func refuseUnmounted(ctx context.Context, t *runner.Target) error {
 			if c.Guest != "" || !path.IsAbs(dir) {
 				continue
 			}
-			why, err := modules.Unmounted(ctx, t, dir)
+			why, err := datadir.Unmounted(ctx, t, dir)
 			if err != nil {
 				return err
 			}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/cluster"
@@ -77,7 +78,7 @@ func onHost(t *testing.T, test func(t *testing.T, h *host)) {
 
 func (h *host) activate(unit string) {
 	h.SetUnit(modules.Unit{
-		Name: modules.UnitName(unit), LoadState: "loaded", ActiveState: "active", UnitFileState: "enabled",
+		Name: linux.UnitName(unit), LoadState: "loaded", ActiveState: "active", UnitFileState: "enabled",
 	})
 }
 
@@ -140,7 +141,7 @@ func (h *host) wantRunning(want string) {
 	h.t.Helper()
 	var running []string
 	for _, name := range []string{"store", "backup.timer", "proxy", "firewall", "foreign"} {
-		if unit, _ := h.Unit(h.t.Context(), modules.UnitName(name)); unit.Running() || unit.UnitFileState == "enabled" {
+		if unit, _ := h.Unit(h.t.Context(), linux.UnitName(name)); unit.Running() || unit.UnitFileState == "enabled" {
 			running = append(running, name)
 		}
 	}

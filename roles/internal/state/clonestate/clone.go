@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/journal"
 	"github.com/pgrun/pgrun/roles/internal/state/importstate"
 	"github.com/pgrun/pgrun/roles/internal/state/stored"
@@ -78,7 +77,7 @@ type State struct {
 
 // Read returns the state of the open procedure, or nil if there is none.
 func Read(ctx context.Context, o *runner.Observer) (*State, error) {
-	j, err := journal.Read(ctx, api.Of(o.View, o.Get), o.View)
+	j, err := journal.Read(ctx, o, o.View)
 	if err != nil {
 		return nil, err
 	}

@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/clonesource"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/cluster"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -52,7 +52,7 @@ func Tunnels(v *runner.View) (tunnels []runner.Tunnel) {
 		c := repo.Of(&runner.View{Cluster: source.Name, Host: host})
 		tunnels = append(tunnels, runner.Tunnel{
 			Host: host.Name, Server: []string{clonesource.Serve().Name, c.Stanza, c.User(), c.Config()},
-			Client: []string{clonesource.Connect().Name, postgres.Superuser},
+			Client: []string{clonesource.Connect().Name, pgusers.Superuser},
 		})
 	}
 	return tunnels

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/footprint"
 	"github.com/pgrun/pgrun/runner"
@@ -118,7 +119,7 @@ func StopAhead(ctx context.Context, t *runner.Target, name string) error {
 	if err != nil {
 		return err
 	}
-	name = modules.UnitName(name)
+	name = linux.UnitName(name)
 	if record.Phase != Stopping && record.Phase != Destroying || !slices.Contains(record.Merge().Units, name) {
 		return nil
 	}

@@ -8,8 +8,9 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
+	"github.com/pgrun/pgrun/internal/service/etcd/journalkey"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/journal"
 	"github.com/pgrun/pgrun/roles/internal/state/stored"
 	"github.com/pgrun/pgrun/runner"
@@ -109,7 +110,7 @@ type Plan struct {
 
 // Read returns the state of the import from etcd, or nil if there is none.
 func Read(ctx context.Context, send api.Sender, v *runner.View) (*Plan, error) {
-	j, err := journal.Read(ctx, api.Of(v, send), v)
+	j, err := journalkey.Read(ctx, api.Of(v, send), v)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the procedure state in etcd: %w", err)
 	}

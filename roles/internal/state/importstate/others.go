@@ -4,16 +4,16 @@ import (
 	"context"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
-	"github.com/pgrun/pgrun/roles/etcd/journal"
+	"github.com/pgrun/pgrun/internal/host/checkmode"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
+	"github.com/pgrun/pgrun/internal/service/etcd/journalkey"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // TryRead is like Read, for runs that must work without etcd. isKnown is false if etcd does not respond.
 func TryRead(ctx context.Context, o *runner.Observer) (p *Plan, isKnown bool) {
-	now, _ := modules.Now(o.Reader) // check mode's reader would remember a slow member as unreachable
-	j, err := journal.Glance(ctx, api.Of(o.View, now.Get), o.View)
+	now, _ := checkmode.Now(o.Reader) // check mode's reader would remember a slow member as unreachable
+	j, err := journalkey.Glance(ctx, api.Of(o.View, now.Get), o.View)
 	if err != nil {
 		return nil, false
 	}

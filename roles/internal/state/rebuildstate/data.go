@@ -8,7 +8,7 @@ import (
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
-	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -24,7 +24,7 @@ func IsMemberWithData(ctx context.Context, r modules.Reader, cluster string) (bo
 	case own.Scope != cluster || own.PostgreSQL.DataDir == "":
 		return false, nil
 	}
-	return postgres.HoldsData(ctx, r, own.PostgreSQL.DataDir)
+	return storage.HoldsData(ctx, r, own.PostgreSQL.DataDir)
 }
 
 // MemberDataAction returns the action with which a database host reports IsMemberWithData to the hosts of etcd.

@@ -9,8 +9,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
+	"github.com/pgrun/pgrun/internal/service/etcd/journalkey"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/journal"
 	"github.com/pgrun/pgrun/roles/internal/state/importstate"
 	"github.com/pgrun/pgrun/roles/internal/state/stored"
@@ -67,7 +68,7 @@ func (p Plan) Keeper(v *runner.View) string {
 // Read returns the restore plan in etcd, or nil if there is none. If the plan's Followed field is set, all members have
 // the restored data and only a new backup remains to be taken. It refuses during an import.
 func Read(ctx context.Context, send api.Sender, v *runner.View) (*Plan, error) {
-	return planOf(journal.Read(ctx, api.Of(v, send), v))
+	return planOf(journalkey.Read(ctx, api.Of(v, send), v))
 }
 
 func planOf(j *runner.Journal, err error) (*Plan, error) {

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/service/etcd/etcdtest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd"
-	"github.com/pgrun/pgrun/roles/etcd/api/etcdtest"
 	"github.com/pgrun/pgrun/roles/internal/state/restorestate"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/roles/etcd/api"
-	"github.com/pgrun/pgrun/roles/etcd/journal"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
+	"github.com/pgrun/pgrun/internal/service/etcd/journalkey"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -62,14 +62,14 @@ func adviseOrphaned(v *runner.View, j runner.Journal) *advice.Problem {
 
 // Refuse refuses a run while a restore is unfinished.
 func Refuse(ctx context.Context, send api.Sender, v *runner.View) error {
-	j, err := journal.Read(ctx, api.Of(v, send), v)
+	j, err := journalkey.Read(ctx, api.Of(v, send), v)
 	return refuseIfRestoring(v, j, err)
 }
 
 // Look is like Refuse, for read-only runs. It also works while etcd has no quorum, and times out quickly if etcd does
 // not respond.
 func Look(ctx context.Context, send api.Sender, v *runner.View) error {
-	j, err := journal.Glance(ctx, api.Of(v, send), v)
+	j, err := journalkey.Glance(ctx, api.Of(v, send), v)
 	return refuseIfRestoring(v, j, err)
 }
 

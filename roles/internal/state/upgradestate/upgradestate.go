@@ -8,8 +8,9 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
+	"github.com/pgrun/pgrun/internal/service/etcd/journalkey"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/journal"
 	"github.com/pgrun/pgrun/roles/internal/state/importstate"
 	"github.com/pgrun/pgrun/roles/internal/state/stored"
@@ -164,7 +165,7 @@ func (p Plan) Left() string {
 
 // Read returns the state of the major upgrade from etcd, or nil if no major upgrade is in progress.
 func Read(ctx context.Context, send api.Sender, v *runner.View) (*Plan, error) {
-	j, err := journal.Read(ctx, api.Of(v, send), v)
+	j, err := journalkey.Read(ctx, api.Of(v, send), v)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the procedure state in etcd: %w", err)
 	}
@@ -184,7 +185,7 @@ func Read(ctx context.Context, send api.Sender, v *runner.View) (*Plan, error) {
 // Unfinished returns the refusal that blocks other runs while an upgrade is unfinished. It works without an etcd
 // quorum, and returns nil if etcd does not respond.
 func Unfinished(ctx context.Context, send api.Sender, v *runner.View) *advice.Problem {
-	j, _ := journal.Glance(ctx, api.Of(v, send), v)
+	j, _ := journalkey.Glance(ctx, api.Of(v, send), v)
 	if j == nil || j.Procedure != Name {
 		return nil
 	}

@@ -15,13 +15,13 @@ import (
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/internal/hostcmd/reindex"
+	"github.com/pgrun/pgrun/internal/service/alerts"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/internal/status/details"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/status/observe"
-	"github.com/pgrun/pgrun/roles/pgmonitor"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -153,7 +153,7 @@ func (h Host) Well(ctx context.Context, o *runner.Observer) error {
 		return nil
 	}
 	// in `pgrun status`, other checks query the repositories meanwhile
-	late, unknown := pgmonitor.BackupAge(ctx, o, h.Calendars)
+	late, unknown := alerts.BackupAge(ctx, o, h.Calendars)
 	info, err := repo.Read(ctx, o, repo.Of(o.View))
 	if err := cmp.Or(err, unknown); err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
@@ -160,7 +161,7 @@ func (h Host) serviceQuery(s service.Service) query[runner.Status] {
 		if status.Facts, err = s.Facts(ctx, o); err != nil {
 			return status, err
 		}
-		status.Add(runner.FactVersion, apt.Upstream(version))
+		status.Add(runner.FactVersion, versions.Upstream(version))
 		return status, s.Well(ctx, o)
 	}
 }

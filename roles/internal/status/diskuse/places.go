@@ -10,6 +10,7 @@ import (
 	"github.com/pgrun/pgrun/internal/host/diskfree"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -96,7 +97,7 @@ func (s survey) listServerPlaces(ctx context.Context) []place {
 	for _, glob := range s.member.logs {
 		places = append(places, place{dir: path.Dir(glob), content: logFiles})
 	}
-	locations, _ := postgres.TablespacesOf(ctx, s, data) // here and below, a member may have no data
+	locations, _ := storage.TablespacesOf(ctx, s, data) // here and below, a member may have no data
 	for _, location := range locations {
 		for _, dir := range s.listMatching(ctx, location, "PG_*") {
 			places = append(places, place{dir: dir + "/pgsql_tmp", content: tempFiles}, place{dir: dir, content: tableData})

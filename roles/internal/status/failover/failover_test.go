@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/neterr"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
-	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/runner"
@@ -38,7 +38,7 @@ func TestOnlyAFinalLagBars(t *testing.T) {
 }
 
 func TestIsRenewing(t *testing.T) {
-	timeout := &modules.NoAnswerError{}
+	timeout := &neterr.NoAnswerError{}
 	for name, c := range map[string]struct {
 		err    error
 		holder string

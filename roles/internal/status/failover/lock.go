@@ -5,8 +5,9 @@ import (
 	"errors"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/neterr"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -54,7 +55,7 @@ func (s Settings) IsRenewing(ctx context.Context, silence Silence, read func() L
 		return false
 	}
 	// The kernel accepts connections for a frozen process, so only a timeout leaves open whether the HA loop runs.
-	_, mayBeFrozen := errors.AsType[*modules.NoAnswerError](silence.Err)
+	_, mayBeFrozen := errors.AsType[*neterr.NoAnswerError](silence.Err)
 	for end := time.Now().Add(maxWait); ; {
 		switch lock := read(); {
 		case lock.Holder != silence.Member || !s.IsFresh(lock):

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
 	"github.com/pgrun/pgrun/internal/status/pgcodes"
@@ -43,7 +44,7 @@ func ReadPooler(ctx context.Context, o *runner.Observer, units []string, abiliti
 		"--lines=" + strconv.Itoa(maxPoolerLines), fmt.Sprintf("--since=@%d", time.Now().Add(-pgcodes.ErrorWindow).Unix()),
 	}
 	for _, unit := range units {
-		argv = append(argv, "_SYSTEMD_UNIT="+modules.UnitName(unit))
+		argv = append(argv, "_SYSTEMD_UNIT="+linux.UnitName(unit))
 	}
 	list, now := readUntilClear(ctx, func() []*series {
 		result, err := o.Query(ctx, modules.Command{Argv: argv})

@@ -15,10 +15,10 @@ import (
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/status/pgcodes"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -79,8 +79,8 @@ type serverLog struct {
 
 // isOwn reports whether a message is about a session of pgrun, Patroni or another service, whose faults show elsewhere.
 func isOwn(m hostlog.Message) bool {
-	return m.User == postgres.Superuser && strings.HasPrefix(m.Client, "[local]") || isOwnRole(m.User) ||
-		m.User == postgres.Replicator || m.User == postgres.RewindUser
+	return m.User == pgusers.Superuser && strings.HasPrefix(m.Client, "[local]") || isOwnRole(m.User) ||
+		m.User == pgusers.Replicator || m.User == pgusers.RewindUser
 }
 
 // findLastEvents returns when the server last started, stopped or was promoted, and when it last reloaded its files.
@@ -160,7 +160,7 @@ func (l serverLog) watchDeniedFiles(ctx context.Context) func(hostlog.Message) b
 		file := pgcodes.FindDataFile(m)
 		if _, isKnown := isDenied[file]; !isKnown {
 			stat, _ := l.reader.Lstat(ctx, path.Join(l.DataDir, file)) // it may have been dropped
-			isDenied[file] = stat != nil && (stat.Owner != postgres.Superuser || stat.Mode&readWrite != readWrite)
+			isDenied[file] = stat != nil && (stat.Owner != pgusers.Superuser || stat.Mode&readWrite != readWrite)
 		}
 		return isDenied[file]
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -60,7 +61,7 @@ const readState = `SELECT pg_catalog.json_build_object('isprimary', NOT pg_catal
 func queryState(ctx context.Context, o *runner.Observer) (s state, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	roles := "{" + postgres.Superuser + "," + postgres.Replicator + "," + postgres.RewindUser + "}"
+	roles := "{" + pgusers.Superuser + "," + pgusers.Replicator + "," + pgusers.RewindUser + "}"
 	err = postgres.Wanted(o.View).Server().Query(ctx, o, "postgres", readState, map[string]string{"users": roles}, &s)
 	return s, err
 }
@@ -72,8 +73,8 @@ func Report(ctx context.Context, o *runner.Observer) ([]runner.Finding, []runner
 		text := "the logins of the members on " + o.Host.Name + " were not checked: " + journald.Clean(err.Error())
 		return nil, []runner.Note{{Subject: "login", Text: advice.Say(text)}}
 	}
-	return slices.Concat(s.checkRoles(ctx, o, postgres.Replicator, postgres.RewindUser),
-		s.checkRules(ctx, o, postgres.Replicator, postgres.RewindUser), s.checkSenders(o.View)), nil
+	return slices.Concat(s.checkRoles(ctx, o, pgusers.Replicator, pgusers.RewindUser),
+		s.checkRules(ctx, o, pgusers.Replicator, pgusers.RewindUser), s.checkSenders(o.View)), nil
 }
 
 // ShowLockouts is the action consult.Lockouts. It leaves out pg_rewind, which planned work does not need, and the WAL
@@ -81,10 +82,10 @@ func Report(ctx context.Context, o *runner.Observer) ([]runner.Finding, []runner
 func ShowLockouts(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
 	s, err := queryState(ctx, o)
 	findings := ExplainRefusal(ctx, o, err) // the health gate judges a server that is down
-	for _, f := range slices.Concat(findings, s.checkRoles(ctx, o, postgres.Replicator)) {
+	for _, f := range slices.Concat(findings, s.checkRoles(ctx, o, pgusers.Replicator)) {
 		status.Add(consult.RoleLockout, f.What.String())
 	}
-	for _, f := range s.checkRules(ctx, o, postgres.Replicator) {
+	for _, f := range s.checkRules(ctx, o, pgusers.Replicator) {
 		status.Add(consult.RuleLockout, f.What.String())
 	}
 	return status, nil
@@ -117,7 +118,7 @@ func FindLockouts(ctx context.Context, o *runner.Observer, servers []runner.Peer
 	for _, what := range slices.Compact(reasons) {
 		if what != "" {
 			cure := advice.Say("for the fix, ").Run("status")
-			findings = append(findings, newFault(what).Cure(what, cure).Explain("%s", describeEffect(postgres.Replicator)))
+			findings = append(findings, newFault(what).Cure(what, cure).Explain("%s", describeEffect(pgusers.Replicator)))
 		}
 	}
 	return findings
@@ -130,7 +131,7 @@ func newFault(object string) runner.Finding {
 }
 
 func describeEffect(user string) string {
-	if user == postgres.RewindUser {
+	if user == pgusers.RewindUser {
 		return "After a failover, pg_rewind could not make the former leader a replica."
 	}
 	return "Replication does not resume after a lost connection, a restart or a change of leader."

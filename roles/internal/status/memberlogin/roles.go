@@ -8,11 +8,12 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/pg/scram"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
+	"github.com/pgrun/pgrun/roles/internal/postgres/objects"
 	"github.com/pgrun/pgrun/roles/internal/psql"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -30,14 +31,14 @@ func (s state) checkRoles(ctx context.Context, o *runner.Observer, users ...stri
 		return nil
 	}
 	passwords, _ := conf.Passwords(ctx, o) // a file that cannot be read is another fault
-	keys := map[string]string{postgres.Replicator: "replication", postgres.RewindUser: "rewind"}
+	keys := map[string]string{pgusers.Replicator: "replication", pgusers.RewindUser: "rewind"}
 	for _, user := range users {
 		var why string
 		switch password, live := passwords[keys[user]].Reveal(), s.Roles[user]; {
 		case s.IsPrimary:
 			why = s.explainDenial(user, password, o.Size("postgres"))
 		// The foreign source of a standby cluster may store an MD5 hash.
-		case user == postgres.Replicator && strings.HasPrefix(live.Verifier, "SCRAM") && live.hasOtherPassword(password):
+		case user == pgusers.Replicator && strings.HasPrefix(live.Verifier, "SCRAM") && live.hasOtherPassword(password):
 			why = otherPassword
 		}
 		if why != "" {
@@ -49,7 +50,7 @@ func (s state) checkRoles(ctx context.Context, o *runner.Observer, users ...stri
 
 func (s state) describeDenial(v *runner.View, user, why string) runner.Finding {
 	f := newFault(user)
-	if s.IsPrimary && user == postgres.Replicator { // every member has the same role
+	if s.IsPrimary && user == pgusers.Replicator { // every member has the same role
 		others := slices.DeleteFunc(runner.Names(v.Group("postgres")), func(name string) bool { return name == v.Host.Name })
 		f.Hosts = append([]string{v.Host.Name}, others...)
 		f.Stops, f.Harm = runner.Failover, "no replica could follow a new leader"
@@ -59,7 +60,7 @@ func (s state) describeDenial(v *runner.View, user, why string) runner.Finding {
 }
 
 func (r role) hasOtherPassword(password string) bool {
-	return password != "" && postgres.Encodable(password) && !scram.Verifies(r.Verifier, password)
+	return password != "" && objects.Encodable(password) && !scram.Verifies(r.Verifier, password)
 }
 
 // explainDenial completes "the role", or returns "".
@@ -74,9 +75,9 @@ func (s state) explainDenial(user, password string, members int) string {
 		return otherPassword
 	case live.IsExpired:
 		return "has an expired password"
-	case user == postgres.Replicator && !live.Replication:
+	case user == pgusers.Replicator && !live.Replication:
 		return "has NOREPLICATION"
-	case user == postgres.RewindUser && !live.MayRewind:
+	case user == pgusers.RewindUser && !live.MayRewind:
 		return "lacks the privileges that pg_rewind needs"
 	case live.Limit != nil && *live.Limit < s.countNeeded(user, members):
 		return fmt.Sprintf("has a connection limit of %d", *live.Limit)
@@ -87,7 +88,7 @@ func (s state) explainDenial(user, password string, members int) string {
 // countNeeded returns the connections that a role's limit must allow. Since 15.11, 16.7 and 17.3 it does not apply to
 // WAL senders.
 func (s state) countNeeded(user string, members int) int {
-	if user == postgres.RewindUser {
+	if user == pgusers.RewindUser {
 		return 1
 	}
 	if s.Version%10000 < map[int]int{15: 11, 16: 7, 17: 3}[s.Version/10000] {
@@ -110,7 +111,7 @@ func (s state) checkSenders(v *runner.View) []runner.Finding {
 		idle := "backend_type = 'walsender' AND state = 'idle'"
 		cure = advice.Say("to end the idle ones, ").Add(psql.Run(v.Host, end+idle)).Say("; or ").Add(cure)
 	}
-	f := newFault(postgres.Replicator + "/max_wal_senders")
+	f := newFault(pgusers.Replicator + "/max_wal_senders")
 	f.Stops, f.Harm = runner.Failover, "no replica could follow "+v.Host.Name
 	return []runner.Finding{f.Cure(fmt.Sprintf("all %d WAL senders of %s are in use", s.MaxSenders, v.Host.Name), cure).
 		Explain("No further replica can connect. Their applications are %s.",

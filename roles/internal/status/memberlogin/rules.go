@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -31,7 +31,7 @@ func (s state) checkRules(ctx context.Context, o *runner.Observer, users ...stri
 			continue
 		}
 		f := newFault(user + "/pg_hba.conf")
-		if user == postgres.Replicator {
+		if user == pgusers.Replicator {
 			f.Stops, f.Harm = runner.Failover, strings.Join(rejected, ", ")+" could not follow "+o.Host.Name
 		}
 		what := fmt.Sprintf("pg_hba.conf of %s rejects role %q from %s", o.Host.Name, user, strings.Join(rejected, ", "))
@@ -60,7 +60,7 @@ func (s state) listRejected(ctx context.Context, o *runner.Observer, user string
 // if it admits.
 func (s state) isAdmitted(user string, from netip.Addr) bool {
 	databases, types := []string{"all", "postgres"}, []string{"host", "hostnogssenc", "hostnossl"}
-	if user == postgres.Replicator {
+	if user == pgusers.Replicator {
 		databases = []string{"replication"}
 	}
 	if s.HasTLS {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/quote"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
@@ -26,7 +27,7 @@ func ExplainRefusal(ctx context.Context, o *runner.Observer, err error) []runner
 		return nil
 	}
 	isMentioned := func(part string) bool { return strings.Contains(exit.Stderr, part) }
-	server, f := postgres.Wanted(o.View).Server(), newFault(postgres.Superuser)
+	server, f := postgres.Wanted(o.View).Server(), newFault(pgusers.Superuser)
 	f.Stops, f.Harm = runner.Failover, "Patroni could not log in to a new leader"
 	switch {
 	case isMentioned("is not permitted to log in"):

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/neterr"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -63,7 +64,7 @@ func Probe(ctx context.Context, o *runner.Observer, targets ...Target) []runner.
 func (t Target) probe(ctx context.Context, o *runner.Observer) runner.Finding {
 	err := connectTo(ctx, o, t.Peer, t.Port)
 	refused := errors.Is(err, syscall.ECONNREFUSED)
-	if !refused && !modules.HostGone(err) {
+	if !refused && !neterr.HostGone(err) {
 		return runner.Finding{}
 	}
 	f := runner.Finding{

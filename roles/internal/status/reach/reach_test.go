@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/neterr"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -25,7 +26,7 @@ func (l *lossyLink) Get(ctx context.Context, r modules.Request) (*modules.Respon
 	if err := modules.Pause(ctx, r.Deadline); err != nil {
 		return nil, err
 	}
-	return nil, &modules.NoAnswerError{}
+	return nil, &neterr.NoAnswerError{}
 }
 
 func TestOneLostProbeDoesNotDecide(t *testing.T) {
@@ -33,7 +34,7 @@ func TestOneLostProbeDoesNotDecide(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
 			err := connectTo(t.Context(), &lossyLink{lost: lost}, runner.Peer{}, runner.Port{})
-			if modules.HostGone(err) != (takes == timeout) || time.Since(began) != takes {
+			if neterr.HostGone(err) != (takes == timeout) || time.Since(began) != takes {
 				t.Errorf("with %d lost: %v after %s", lost, err, time.Since(began))
 			}
 		})

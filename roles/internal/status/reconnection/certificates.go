@@ -15,6 +15,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/host/checkmode"
 	"github.com/pgrun/pgrun/internal/pg/pgtls"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
@@ -73,7 +74,7 @@ func readTrustedPath(ctx context.Context, o *runner.Observer) string {
 
 // isRenewalForeseen reports, in check mode, whether a real run would have replaced the certificate by now.
 func isRenewalForeseen(ctx context.Context, o *runner.Observer) bool {
-	now, isCheck := modules.Now(o.Reader)
+	now, isCheck := checkmode.Now(o.Reader)
 	if !isCheck {
 		return false
 	}

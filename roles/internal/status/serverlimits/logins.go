@@ -10,7 +10,9 @@ import (
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/roles/internal/journald"
+	"github.com/pgrun/pgrun/roles/internal/postgres/objects"
 	"github.com/pgrun/pgrun/roles/internal/psql"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -34,8 +36,8 @@ func nameDatabase(name string) string { return `database "` + journald.Clean(nam
 
 // listServiceRoles returns the roles of Patroni, pgrun and the services that it installs.
 func (r *report) listServiceRoles() []string {
-	names := []string{postgres.Superuser, postgres.Replicator, postgres.RewindUser, postgres.Probe}
-	claimed, _ := postgres.Claimed(r.View)
+	names := []string{pgusers.Superuser, pgusers.Replicator, pgusers.RewindUser, pgusers.Probe}
+	claimed, _ := objects.Claimed(r.View)
 	for _, role := range claimed {
 		names = append(names, role.Name)
 	}
@@ -112,7 +114,7 @@ func (r *report) checkServiceRole(name string, live role) {
 	}
 	f := runner.Finding{Code: fault.ServiceLoginDenied, Object: name, Layer: runner.LayerDatabase}
 	const refused = "The cluster's own services use this role, and cannot log in."
-	switch isOfMembers := name == postgres.Replicator || name == postgres.RewindUser; {
+	switch isOfMembers := name == pgusers.Replicator || name == pgusers.RewindUser; {
 	case isOfMembers && (!live.Login || live.isExpiredIn(0)): // package memberlogin reports that
 	case !live.Login:
 		r.addFault(f, nameRole(name)+" has NOLOGIN", refused, alter("LOGIN"))

@@ -15,13 +15,13 @@ import (
 	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/collation"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/patroni/watchdog"
 	"github.com/pgrun/pgrun/roles/internal/psql"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -88,7 +88,7 @@ func (r *report) checkCertificate(ctx context.Context) {
 		file = path.Join(member.Server(r.View).Data, file)
 	}
 	// It is often a link, which only the server's user should follow.
-	read, err := r.Query(ctx, modules.Command{Argv: []string{"head", "-c", "65536", file}, User: postgres.Superuser})
+	read, err := r.Query(ctx, modules.Command{Argv: []string{"head", "-c", "65536", file}, User: pgusers.Superuser})
 	if err != nil {
 		r.addNote("certificate", journald.Clean(file+" on "+r.Host.Name+" was not read: "+err.Error()))
 		return

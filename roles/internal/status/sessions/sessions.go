@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/duration"
+	"github.com/pgrun/pgrun/internal/base/rounds"
 	"github.com/pgrun/pgrun/internal/status/pgcodes"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
@@ -158,7 +159,7 @@ func (s *Server) watch(ctx context.Context, last sample, commits *commitWatch, s
 //
 // Bounded: by d.
 func pauseInRound(ctx context.Context, d time.Duration) error {
-	return modules.Pause(modules.WithRound(ctx), d)
+	return modules.Pause(rounds.Start(ctx), d)
 }
 
 // mayHaveQueue reports whether pg_locks is worth reading. A session that waits during its login appears only there, so

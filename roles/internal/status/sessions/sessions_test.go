@@ -10,10 +10,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/rounds"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
@@ -123,9 +125,9 @@ func TestQuietServerTakesOneQuery(t *testing.T) {
 // Without the round, each query of every role would start its own psql, and each request its own connection.
 func TestQueriesKeepTheRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h, ctx := newHost(), modules.WithRound(t.Context())
+		h, ctx := newHost(), rounds.Start(t.Context())
 		h.sample = func(d time.Duration) sample { return sample{Sync: newSync("db2", 99+uint64(d), 0)} }
-		modules.Keep(ctx, "psql", func() (bool, func()) { return true, func() { t.Error("the round has ended") } })
+		rounds.Keep(ctx, "psql", func() (bool, func()) { return true, func() { t.Error("the round has ended") } })
 		if _, err := NewServer(newObserver(t, h)).FindWaits(ctx); err != nil {
 			t.Fatal(err)
 		}
@@ -264,7 +266,7 @@ func TestBlockedLoginNamesTheHolder(t *testing.T) {
 			h.Put("/var/lib/postgresql/17/orders/standby.signal", "")
 		}
 		h.putProcess(11, "S", "postgres postgres [local] startup waiting")
-		h.Put(postgres.LogDirectory+"/postgresql-Sat.json", `{"timestamp":"2000-01-01 00:00:01.000 UTC",`+
+		h.Put(storage.LogDirectory+"/postgresql-Sat.json", `{"timestamp":"2000-01-01 00:00:01.000 UTC",`+
 			`"error_severity":"LOG","message":"","detail":"Process holding the lock: 10. Wait queue: 9, 11."}`+"\n")
 		h.checkFault(t, "wait for a lock on a system catalog", want)
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
@@ -91,7 +92,7 @@ func (p Proxy) isSilent(ctx context.Context) bool {
 
 func (p Proxy) newFinding() runner.Finding {
 	return runner.Finding{
-		Code: fault.ServiceHangs, Object: modules.UnitName(p.Unit), Layer: runner.LayerClients, Kind: runner.FaultCause,
+		Code: fault.ServiceHangs, Object: linux.UnitName(p.Unit), Layer: runner.LayerClients, Kind: runner.FaultCause,
 		Broken: true, Stops: p.Serves,
 	}
 }

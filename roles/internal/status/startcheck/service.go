@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
@@ -44,7 +45,7 @@ type Service struct {
 
 // Check implements Checker. It leaves out a service that pgrun has not set up, or that is stopped and disabled.
 func (s Service) Check(ctx context.Context, o *runner.Observer, depth Depth) Result {
-	p, name := NewProbe(o, cmp.Or(s.User, "root")), modules.UnitName(s.Unit.Name)
+	p, name := NewProbe(o, cmp.Or(s.User, "root")), linux.UnitName(s.Unit.Name)
 	unit, _ := o.Unit(ctx, name)
 	if unit == nil || p.IsMissing(ctx, "/etc/systemd/system/"+name+".d/pgrun.conf") ||
 		!unit.Running() && unit.UnitFileState != "enabled" {

@@ -10,11 +10,13 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
+	"github.com/pgrun/pgrun/roles/internal/postgres/pgserver"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/roles/internal/status/startcheck"
 	"github.com/pgrun/pgrun/roles/pki"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -47,16 +49,16 @@ func (c *configuration) checkLog(ctx context.Context) {
 	if !c.isOn("logging_collector") {
 		return
 	}
-	if c.findSetting("log_directory").value == postgres.LogDirectory {
-		if c.RequireWritable(ctx, postgres.LogDirectory, nil); c.IsMissing(ctx, postgres.LogDirectory) {
-			c.Add(postgres.LogDirectory+" is missing", nil)
+	if c.findSetting("log_directory").value == storage.LogDirectory {
+		if c.RequireWritable(ctx, storage.LogDirectory, nil); c.IsMissing(ctx, storage.LogDirectory) {
+			c.Add(storage.LogDirectory+" is missing", nil)
 		}
 	}
 	current, _ := c.ReadFile(ctx, c.locate("current_logfiles"), 0)
 	for line := range strings.Lines(string(current)) {
 		// The server writes this list, so it must not choose the target of root's command.
 		_, file, _ := strings.Cut(strings.TrimSpace(line), " ")
-		if file = c.locate(file); path.Dir(file) == postgres.LogDirectory {
+		if file = c.locate(file); path.Dir(file) == storage.LogDirectory {
 			c.RequireWritable(ctx, file, c.AdviseCommand("sudo chown -h postgres:", file).Say("; then ").
 				Add(c.AdviseCommand("sudo -u postgres chmod u+w", file)))
 		}
@@ -94,7 +96,7 @@ func (c *configuration) isOn(name string) bool {
 // validateSettings has the server's program read the files as at a start. pg_file_settings cannot tell an invalid value
 // from one that only needs a restart.
 func (c *configuration) validateSettings(ctx context.Context) {
-	output := c.RunValidator(ctx, modules.Command{User: postgres.Superuser, Argv: []string{
+	output := c.RunValidator(ctx, modules.Command{User: pgusers.Superuser, Argv: []string{
 		c.server.Bin + "/postgres", "-C", "port", "-D", c.server.Data, "-c", "log_line_prefix=", "-c", "lc_messages=C",
 		"-c", "log_min_messages=warning", "-c", "log_error_verbosity=terse",
 	}})
@@ -178,7 +180,7 @@ func (c *configuration) checkTLS(ctx context.Context) {
 // whyKeyIsExposed applies PostgreSQL's rule for the owner and mode of a private key.
 func (c *configuration) whyKeyIsExposed(ctx context.Context, file string) string {
 	stat, _ := c.Lstat(ctx, file)
-	if stat == nil || stat.Target != "" || stat.Owner == postgres.Superuser && stat.Mode&0o077 == 0 ||
+	if stat == nil || stat.Target != "" || stat.Owner == pgusers.Superuser && stat.Mode&0o077 == 0 ||
 		stat.Owner == "root" && stat.Mode&0o037 == 0 {
 		return ""
 	}
@@ -186,7 +188,7 @@ func (c *configuration) whyKeyIsExposed(ctx context.Context, file string) string
 		stat.Owner, stat.Mode.Perm())
 }
 
-func (s server) readRuleErrors(ctx context.Context, r modules.Reader) (lines []postgres.Wrong) {
+func (s server) readRuleErrors(ctx context.Context, r modules.Reader) (lines []pgserver.Wrong) {
 	const read = `SELECT coalesce(pg_catalog.json_agg(h), '[]'::pg_catalog.json)
 FROM (SELECT line_number, error FROM pg_catalog.pg_hba_file_rules WHERE error IS NOT NULL LIMIT 3) h;
 `

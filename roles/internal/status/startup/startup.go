@@ -10,6 +10,7 @@ import (
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/host/postmaster"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
@@ -31,7 +32,7 @@ const (
 func Action() runner.Action {
 	return startcheck.Action(func(v *runner.View) []startcheck.Checker {
 		return []startcheck.Checker{startcheck.Service{
-			Title: "Patroni", Unit: conf.Service(), User: postgres.Superuser, Program: "/usr/bin/patroni",
+			Title: "Patroni", Unit: conf.Service(), User: pgusers.Superuser, Program: "/usr/bin/patroni",
 			Package: "patroni", Config: conf.Path, TLS: pki.FolderOf(v).TLS("patroni"), HasIdentity: true,
 			Parse: startcheck.YAML{Required: []string{"scope", "name", "restapi", "etcd3", "postgresql"}}.Parse,
 		}, newServer(v)}
@@ -40,7 +41,7 @@ func Action() runner.Action {
 
 // RepairPassfile returns the step that lets Patroni write its password file.
 func RepairPassfile() modules.Module {
-	own := modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o600}
+	own := modules.Attributes{Owner: pgusers.Superuser, Group: pgusers.Superuser, Mode: 0o600}
 	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		stat, err := modules.Lookup(ctx, r, Passfile)
 		if stat == nil || !stat.Mode.IsRegular() {
@@ -70,7 +71,7 @@ func (s server) packageName() string { return fmt.Sprint("postgresql-", s.Major)
 
 // Check implements startcheck.Checker.
 func (s server) Check(ctx context.Context, o *runner.Observer, depth startcheck.Depth) startcheck.Result {
-	p := startcheck.NewProbe(o, postgres.Superuser)
+	p := startcheck.NewProbe(o, pgusers.Superuser)
 	if p.IsMissing(ctx, s.Data+"/global/pg_control") { // a copy writes it last
 		return startcheck.Result{}
 	}
@@ -101,7 +102,7 @@ func (s server) checkOwners(ctx context.Context, p *startcheck.Probe) bool {
 	for name := range strings.FieldsSeq("global global/pg_control base pg_wal pg_xact pg_multixact pg_subtrans") {
 		samples = append(samples, path.Join(s.Data, name))
 	}
-	if stat, _ := p.Lstat(ctx, home); stat != nil && stat.Mode.IsDir() && stat.Owner != postgres.Superuser &&
+	if stat, _ := p.Lstat(ctx, home); stat != nil && stat.Mode.IsDir() && stat.Owner != pgusers.Superuser &&
 		strings.HasPrefix(s.Data, home+"/") {
 		root = home
 	}

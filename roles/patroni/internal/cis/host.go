@@ -10,12 +10,13 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/userdb"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/status/audit"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/internal/hardening"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -71,7 +72,7 @@ func (f *files) listInHomes(ctx context.Context, user string, names ...string) (
 	if user == "" {
 		homes = f.listDir(ctx, "/home") // users of a directory service are not in /etc/passwd
 	}
-	for _, a := range modules.ParsePasswd([]byte(f.readText(ctx, "/etc/passwd"))) {
+	for _, a := range userdb.ParsePasswd([]byte(f.readText(ctx, "/etc/passwd"))) {
 		if (user == "" || a.Name == user) && !slices.Contains(homes, a.Home) {
 			homes = append(homes, a.Home)
 		}
@@ -155,7 +156,7 @@ func auditUnit(ctx context.Context, o *runner.Observer) audit.Result {
 
 func (f *files) auditUmask(ctx context.Context) audit.Result {
 	r := audit.Judge("2.1", false, "no profile sets a umask")
-	for _, name := range f.listProfiles(ctx, postgres.Superuser) {
+	for _, name := range f.listProfiles(ctx, pgusers.Superuser) {
 		for _, found := range umaskLine.FindAllStringSubmatch(f.readText(ctx, name), -1) {
 			r = audit.Judge("2.1", strings.HasSuffix(found[1], "77"), "umask %s, from %s", found[1], name)
 		}
@@ -164,7 +165,7 @@ func (f *files) auditUmask(ctx context.Context) audit.Result {
 }
 
 func (f *files) listLogins(ctx context.Context) []string {
-	found := f.keepMatching(ctx, nonCommentLine, f.listInHomes(ctx, postgres.Superuser, ".ssh/authorized_keys"))
+	found := f.keepMatching(ctx, nonCommentLine, f.listInHomes(ctx, pgusers.Superuser, ".ssh/authorized_keys"))
 	if !lockedAccount.MatchString(f.readText(ctx, "/etc/shadow")) {
 		return append(found, "its password is not locked in /etc/shadow")
 	}
@@ -196,8 +197,8 @@ func (s server) auditFiles(ctx context.Context, o *runner.Observer) []audit.Resu
 	}
 	data := s.Settings["data_directory"]
 	return []audit.Result{
-		logs, auditMode(ctx, o, "1.4", data, postgres.Superuser, 0o700), auditWALDisk(ctx, o, data),
-		auditMode(ctx, o, "2.5", s.Settings["hba_file"], postgres.Superuser, 0o640),
+		logs, auditMode(ctx, o, "1.4", data, pgusers.Superuser, 0o700), auditWALDisk(ctx, o, data),
+		auditMode(ctx, o, "2.5", s.Settings["hba_file"], pgusers.Superuser, 0o640),
 	}
 }
 

@@ -10,10 +10,12 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/packages/versions"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/internal/status/audit"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/postgres/tuning"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -123,7 +125,7 @@ func (s server) auditArchive(ctx context.Context, o *runner.Observer) []audit.Re
 	switch command := s.Settings["archive_library"] + s.Settings["archive_command"]; {
 	case s.Settings["archive_mode"] == "off":
 		archiving = s.judge("7.4", false, "archive_mode")
-	case slices.Contains([]string{"", "true", ":", "/usr/bin/true", postgres.NoArchive}, command):
+	case slices.Contains([]string{"", "true", ":", "/usr/bin/true", tuning.NoArchive}, command):
 		archiving = audit.Judge("7.4", false, "archive_command keeps nothing")
 	case s.IsArchiverFailing && !s.IsReplica:
 		archiving = audit.Judge("7.4", false, "the last attempt to archive failed, or has not finished in 20 s")
@@ -132,7 +134,7 @@ func (s server) auditArchive(ctx context.Context, o *runner.Observer) []audit.Re
 	tool := audit.Judge("8.2", false, "the cluster has no repository")
 	if own := o.Host.Archive(); own != nil {
 		version, _ := apt.InstalledVersion(ctx, o, "pgbackrest") // an unknown version leaves the finding open
-		tool = audit.Judge("8.2", true, "archive_command runs pgBackRest %s", apt.Upstream(version))
+		tool = audit.Judge("8.2", true, "archive_command runs pgBackRest %s", versions.Upstream(version))
 		if version == "" || s.Settings["archive_command"] != own.Push {
 			tool = audit.Judge("8.2", false, "archive_command does not run pgBackRest as the inventory says")
 			tool.Fix.Advice = "run site.yml"

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/change/cost"
+	"github.com/pgrun/pgrun/roles/internal/postgres/pgserver"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -114,11 +115,11 @@ func measureParameters(ctx context.Context, s server) error {
 	if len(s.Changes) == 0 && !discardsWAL {
 		return nil
 	}
-	live, err := s.db.Live(ctx, s)
+	live, err := pgserver.ReadLive(ctx, s, s.db)
 	if err != nil {
 		return err
 	}
-	settings := postgres.ByName(live.Rows)
+	settings := pgserver.ByName(live.Rows)
 	if now := settings["archive_command"].Reset; discardsWAL && now != discard && now != "" {
 		s.Add(cost.Item{Key: parameters + "archive_command", Kind: runner.CostBackups, Text: stopsArchiving})
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/change/cost"
 	"github.com/pgrun/pgrun/roles/internal/logins"
+	"github.com/pgrun/pgrun/roles/internal/postgres/objects"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -69,7 +70,7 @@ func (r liveRole) compare(wanted postgres.DatabaseRole) (items []cost.Item) {
 		return []cost.Item{{Key: "nologin", Text: "refuses the role's logins"}}
 	}
 	password := wanted.Password.Reveal()
-	if password != "" && strings.HasPrefix(r.Verifier, "SCRAM") && !postgres.Verifies(r.Verifier, password) {
+	if password != "" && strings.HasPrefix(r.Verifier, "SCRAM") && !objects.Verifies(r.Verifier, password) {
 		items = append(items, cost.Item{Key: "password", Text: "refuses logins with the old password"})
 	}
 	if limit := wanted.ConnectionLimit; limit > 0 && (r.Limit < 0 || limit < r.Limit) {

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/logging"
@@ -106,7 +107,7 @@ func logModeStep(v *runner.View) modules.Module {
 		}
 		octal := "0" + strconv.FormatUint(uint64(mode), 8)
 		// Not as root: postgres could replace a file with a link.
-		chmod := modules.Command{Argv: append([]string{"chmod", octal, "--"}, wrong...), User: postgres.Superuser}
+		chmod := modules.Command{Argv: append([]string{"chmod", octal, "--"}, wrong...), User: pgusers.Superuser}
 		apply := func(ctx context.Context, h modules.Host) error {
 			_, err := h.Exec(ctx, chmod)
 			return err
@@ -133,7 +134,7 @@ func ListLogs(ctx context.Context, r modules.Reader, dir, pattern string) (logs 
 	names, _ := r.ReadDir(ctx, dir) // a new host has none
 	for _, name := range names {
 		file, _ := r.Lstat(ctx, path.Join(dir, name))
-		if file != nil && file.Mode.IsRegular() && file.Owner == postgres.Superuser && strings.HasPrefix(name, prefix) {
+		if file != nil && file.Mode.IsRegular() && file.Owner == pgusers.Superuser && strings.HasPrefix(name, prefix) {
 			logs = append(logs, Log{path.Join(dir, name), file.Mode.Perm()})
 		}
 	}

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/guard/groups"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
-	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -63,7 +63,7 @@ type Layout struct{ sites []site }
 func Of(v *runner.View) Layout {
 	type layout struct{}
 	return runner.PerCluster(v, layout{}, func() (l Layout) {
-		names := cluster.Sites(v, "")
+		names := groups.Sites(v, "")
 		if len(names) < 2 {
 			return l
 		}

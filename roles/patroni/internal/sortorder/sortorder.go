@@ -12,12 +12,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/collation"
 	"github.com/pgrun/pgrun/roles/internal/member"
-	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -142,7 +142,7 @@ func writeRecord(ctx context.Context, h modules.Host, t *runner.Target) error {
 
 // RefuseNewMember refuses a host without data whose libraries differ from those that the cluster depends on.
 func RefuseNewMember(ctx context.Context, t *runner.Target) error {
-	hasData, err := postgres.HoldsData(ctx, t, member.Server(t.View).Data)
+	hasData, err := storage.HoldsData(ctx, t, member.Server(t.View).Data)
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/internal/host/controldata"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -20,7 +21,7 @@ import (
 // listUnarchived returns the WAL files that wait for the archiver, oldest first.
 func listUnarchived(ctx context.Context, h modules.Host, data string) ([]string, error) {
 	// As postgres, who may have made pg_wal a link.
-	result, err := h.Exec(ctx, modules.Command{User: postgres.Superuser, Argv: []string{
+	result, err := h.Exec(ctx, modules.Command{User: pgusers.Superuser, Argv: []string{
 		"find", data + "/pg_wal/archive_status", "-name", "*.ready", "-printf", `%f\n`,
 	}})
 	if err != nil {
@@ -157,7 +158,7 @@ func archiveRest(ctx context.Context, h modules.Host, i postgres.Installation, t
 		for _, argv := range [][]string{
 			strings.Fields(strings.ReplaceAll(to.Push, "%p", "pg_wal/"+name)), {"mv", status + ".ready", status + ".done"},
 		} {
-			command := modules.Command{Argv: argv, User: postgres.Superuser, Dir: i.Data, Deadline: 2 * time.Minute}
+			command := modules.Command{Argv: argv, User: pgusers.Superuser, Dir: i.Data, Deadline: 2 * time.Minute}
 			if _, err := h.Exec(ctx, command); err != nil {
 				return err
 			}

@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/internal/host/controldata"
+	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/footprint"
 	"github.com/pgrun/pgrun/roles/internal/member/memberdata"
@@ -60,7 +61,7 @@ func (s session) isClient(v *runner.View) bool {
 	isFrom := func(match func(runner.Peer) bool) bool {
 		return slices.ContainsFunc(v.Peers(), func(p runner.Peer) bool { return p.Address == s.Address && match(p) })
 	}
-	own := []string{"", postgres.Monitor, postgres.Probe, postgres.Replicator, postgres.RewindUser, pgbouncer.Name}
+	own := []string{"", pgusers.Monitor, pgusers.Probe, pgusers.Replicator, pgusers.RewindUser, pgbouncer.Name}
 	program, _, _ := strings.Cut(s.Application, " ")
 	switch {
 	case s.Type == "walsender": // a standby cluster or a subscriber is a client
@@ -73,7 +74,7 @@ func (s session) isClient(v *runner.View) bool {
 	case s.Address.IsValid(): // a pooler keeps idle connections after its clients have left
 		return !isFrom(stopstart.HasFrontPooler)
 	}
-	return !v.Host.In("poolers") || s.User == postgres.Superuser
+	return !v.Host.In("poolers") || s.User == pgusers.Superuser
 }
 
 func checkDestroy(ctx context.Context, t *runner.Target) error {
