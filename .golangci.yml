@@ -72,14 +72,16 @@ linters:
           files:
             - "${base-path}/advice/**"
             - "${base-path}/internal/base/**"
-            - "${base-path}/internal/consult/**"
+            - "${base-path}/internal/queries/**"
+            - "${base-path}/runner/consult/**"
             - "${base-path}/internal/fault/**"
             - "${base-path}/internal/gauge/**"
             - "${base-path}/internal/pg/**"
           allow:
             - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal/base
-            - github.com/pgrun/pgrun/internal/consult
+            - github.com/pgrun/pgrun/internal/queries
+            - github.com/pgrun/pgrun/runner/consult
             - github.com/pgrun/pgrun/internal/fault
             - github.com/pgrun/pgrun/internal/gauge
             - github.com/pgrun/pgrun/internal/pg/
@@ -93,7 +95,8 @@ linters:
           allow:
             - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal/base
-            - github.com/pgrun/pgrun/internal/consult
+            - github.com/pgrun/pgrun/internal/queries
+            - github.com/pgrun/pgrun/runner/consult
             - github.com/pgrun/pgrun/internal/fault
             - github.com/pgrun/pgrun/internal/gauge
             - github.com/pgrun/pgrun/internal/pg/
@@ -114,7 +117,8 @@ linters:
           allow:
             - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal/base
-            - github.com/pgrun/pgrun/internal/consult
+            - github.com/pgrun/pgrun/internal/queries
+            - github.com/pgrun/pgrun/runner/consult
             - github.com/pgrun/pgrun/internal/fault
             - github.com/pgrun/pgrun/internal/gauge
             - github.com/pgrun/pgrun/internal/pg/
@@ -178,7 +182,8 @@ linters:
             - github.com/pgrun/pgrun/internal/run/moduletest$
             - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal/base
-            - github.com/pgrun/pgrun/internal/consult
+            - github.com/pgrun/pgrun/internal/queries
+            - github.com/pgrun/pgrun/runner/consult
             - github.com/pgrun/pgrun/internal/fault
             - github.com/pgrun/pgrun/internal/gauge
             - github.com/pgrun/pgrun/internal/pg/
@@ -193,7 +198,8 @@ linters:
           allow:
             - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal/base
-            - github.com/pgrun/pgrun/internal/consult
+            - github.com/pgrun/pgrun/internal/queries
+            - github.com/pgrun/pgrun/runner/consult
             - github.com/pgrun/pgrun/internal/fault
             - github.com/pgrun/pgrun/internal/gauge
             - github.com/pgrun/pgrun/internal/pg/
@@ -208,7 +214,8 @@ linters:
           allow:
             - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal/base
-            - github.com/pgrun/pgrun/internal/consult
+            - github.com/pgrun/pgrun/internal/queries
+            - github.com/pgrun/pgrun/runner/consult
             - github.com/pgrun/pgrun/internal/fault
             - github.com/pgrun/pgrun/internal/gauge
             - github.com/pgrun/pgrun/internal/pg/
@@ -264,7 +271,8 @@ linters:
           allow:
             - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal/base
-            - github.com/pgrun/pgrun/internal/consult
+            - github.com/pgrun/pgrun/internal/queries
+            - github.com/pgrun/pgrun/runner/consult
             - github.com/pgrun/pgrun/internal/fault
             - github.com/pgrun/pgrun/internal/gauge
             - github.com/pgrun/pgrun/internal/pg/
@@ -301,7 +309,8 @@ linters:
             - github.com/pgrun/pgrun/internal/run/moduletest$
             - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal/base
-            - github.com/pgrun/pgrun/internal/consult
+            - github.com/pgrun/pgrun/internal/queries
+            - github.com/pgrun/pgrun/runner/consult
             - github.com/pgrun/pgrun/internal/fault
             - github.com/pgrun/pgrun/internal/gauge
             - github.com/pgrun/pgrun/internal/pg/

@@ -21,6 +21,11 @@ const (
 	ActionRebooted = "rebooted"
 	// ActionIdle refuses while work is running that the reboot of any host of the cluster could break, such as a backup.
 	ActionIdle = "idle"
+	// ActionAwaitIdle waits for that work.
+	ActionAwaitIdle = "await-idle"
+	// ActionStartable checks whether a role's services would start. The worker adds the findings of its Show to the role's
+	// status, and calls its Early before work that restarts them.
+	ActionStartable = "startable"
 )
 
 // Evacuator is a role that must prepare for a reboot of its host.

@@ -1,77 +1,18 @@
 package runner
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 )
 
-// Relation describes how another cluster relates to this one. The other cluster's hosts are not peers and are in none
-// of this cluster's groups, so access granted to this cluster does not extend to them.
-type Relation int
-
-// The relations. Each determines what a host knows about the other cluster.
-const (
-	// Watches means that the other cluster monitors this one. The addresses of its monitor hosts are known.
-	Watches Relation = iota
-	// IsWatched means that this host monitors the other cluster. The fields of Watched are known.
-	IsWatched
-	// OwnsMachine means that this host is a guest on a machine of the other cluster. The owning host's name is known.
-	OwnsMachine
-	// IsGuest means that the other cluster has a guest on this host's machine. The guest's name and claims are known.
-	IsGuest
-	// IsPartner means that one of the two clusters is a standby of the other; stored state determines which. The partner's
-	// CA is known, and its hosts are described in as much detail as peers.
-	IsPartner
-	// IsSource means that this run reads the other cluster (Variable.Source). Its hosts are described in as much detail as
-	// peers, but only on the controller.
-	IsSource
-)
-
-// Related describes another cluster, in as much detail as its relation allows.
-type Related = Watched
-
-// Related returns the clusters that have the given relation to this host's cluster. A role has no other way to learn
-// about other clusters.
-func (v *View) Related(relation Relation) []Related {
-	var hosts []Peer
-	switch relation {
-	case IsWatched:
-		return v.Watch.Clusters
-	case IsGuest:
-		return v.Host.guestClusters()
-	case IsPartner:
-		if v.Watch.Partner != nil {
-			return []Related{*v.Watch.Partner}
-		}
-	case IsSource:
-		if v.Watch.Source != nil {
-			return []Related{*v.Watch.Source}
-		}
-	case Watches:
-		for _, address := range v.Watch.By {
-			hosts = append(hosts, Peer{Address: address})
-		}
-	case OwnsMachine:
-		if v.Host.Guest() {
-			hosts = []Peer{{Name: v.Host.GuestOf}}
-		}
-	}
-	if hosts == nil {
-		return nil
-	}
-	return []Related{{Hosts: hosts}}
-}
-
-// RelatedHosts returns the hosts of all clusters that have the given relation to this host's cluster.
-func (v *View) RelatedHosts(relation Relation) (hosts []Peer) {
-	for _, cluster := range v.Related(relation) {
-		hosts = append(hosts, cluster.Hosts...)
-	}
-	return hosts
-}
-
 // Partner returns this cluster's standby or source cluster. Its Name is "" if there is none.
-func (v *View) Partner() Related { return append(v.Related(IsPartner), Related{})[0] }
+func (v *View) Partner() Watched {
+	if v.Watch.Partner == nil {
+		return Watched{}
+	}
+	return *v.Watch.Partner
+}
 
 // Group returns the cluster's hosts in a group.
 func (c Watched) Group(name string) []Peer {
@@ -110,23 +51,11 @@ type Replicator interface {
 
 // Machine returns the name of the inventory host that owns this machine: the value of cluster.guest_of if it is set,
 // and otherwise the current host's name.
-func (v *View) Machine() string { return append(v.RelatedHosts(OwnsMachine), v.Host)[0].Name }
+func (v *View) Machine() string { return cmp.Or(v.Host.GuestOf, v.Host.Name) }
 
-// guestClusters returns one entry for each guest of p. A guest is a host of another cluster that uses p's machine.
-func (p Peer) guestClusters() (clusters []Related) {
-	places := map[string]int{}
-	for _, c := range p.Claims {
-		if c.Guest == "" {
-			continue
-		}
-		if _, known := places[c.Guest]; !known {
-			places[c.Guest] = len(clusters)
-			clusters = append(clusters, Related{Hosts: []Peer{{Name: c.Guest, GuestOf: p.Name}}})
-		}
-		guest := &clusters[places[c.Guest]].Hosts[0]
-		guest.Claims = append(guest.Claims, c)
-	}
-	return clusters
+// HasGuests reports whether hosts of other clusters use p's machine.
+func (p Peer) HasGuests() bool {
+	return slices.ContainsFunc(p.Claims, func(c Claims) bool { return c.Guest != "" })
 }
 
 // Watch is everything a host knows about other clusters. Their hosts are not peers and are in none of this cluster's
@@ -139,12 +68,12 @@ type Watch struct {
 	// Unread names an inventory file that the run skipped because it was unreadable. Clusters may then be incomplete.
 	Unread string `json:"unread,omitempty"`
 	// Partner is the standby of this cluster, or its source.
-	Partner *Related `json:"partner,omitempty"`
+	Partner *Watched `json:"partner,omitempty"`
 	// Source is the cluster that this run reads. Workers do not get it.
-	Source *Related `json:"-"`
+	Source *Watched `json:"-"`
 }
 
-// Watched describes a cluster to a monitor host.
+// Watched describes another cluster, in as much detail as its relation to this one allows.
 type Watched struct {
 	Name  string `json:"name"`
 	Hosts []Peer `json:"hosts,omitempty"` // see Peer.Outline

@@ -29,7 +29,7 @@ func (t *Target) Hold(ctx context.Context) (release func(context.Context) error,
 	if !slices.ContainsFunc(t.Peers(), Peer.Holds) {
 		return func(context.Context) error { return nil }, nil
 	}
-	return func(ctx context.Context) error { return t.engine.Hold(ctx, ActionRelease) }, t.engine.Hold(ctx, ActionHold)
+	return t.engine.Release, t.engine.Hold(ctx)
 }
 
 // Holds reports whether a service on the host can pause clients.
@@ -44,7 +44,7 @@ const ActionStrike = "strike"
 // Strike simulates a crash by killing a service on another host of the cluster. Of the hosts that qualify for
 // ActionStrike, it picks the one with the lowest rank. It returns an error if nothing was killed. Call it only while
 // applying a change.
-func (t *Target) Strike(ctx context.Context) error { return t.engine.Hold(ctx, ActionStrike) }
+func (t *Target) Strike(ctx context.Context) error { return t.engine.Strike(ctx) }
 
 // ErrNobodyOutside is returned by Target.Reach with --local, where reachability from outside cannot be tested.
 var ErrNobodyOutside = errors.New("this run is controlled from the host itself")

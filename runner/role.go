@@ -2,9 +2,12 @@ package runner
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/runner/consult"
 )
 
 // Role is an inventory section that can bring its host to the state it describes. The struct's fields are the section's
@@ -116,6 +119,8 @@ type Action struct {
 	// Show replaces Do in a read-only action. Anything that Show cannot read, and any error it returns, becomes a fault in
 	// the status. Show gets no secrets, because the user may not have access to them.
 	Show func(ctx context.Context, o *Observer) (Status, error)
+	// IsQuery is set by Answering. Other hosts may ask for such an action, and no playbook runs it.
+	IsQuery bool
 	// SameVersion marks a status whose FactVersion must be equal on all hosts of a cluster, because different versions are
 	// incompatible. With Alike, it marks the values as installed versions, so that the refusal advises an upgrade.
 	SameVersion bool
@@ -183,4 +188,19 @@ type Turn struct {
 	// while may have lost it without noticing.
 	Confirm func(ctx context.Context) error
 	Release func()
+}
+
+// Answering returns the action with which a role answers a query of other hosts. Like Show, it gets no secrets.
+func Answering[T any](q consult.Query[T], answer func(ctx context.Context, o *Observer) (T, error)) Action {
+	return Action{Name: string(q), IsQuery: true, Show: func(ctx context.Context, o *Observer) (Status, error) {
+		value, err := answer(ctx, o)
+		data, encodingErr := json.Marshal(value)
+		return Status{Records: []Record{{Type: string(q), Data: data}}}, errors.Join(err, encodingErr)
+	}}
+}
+
+// Where returns the action with Wanted set.
+func (a Action) Where(wanted func(v *View) bool) Action {
+	a.Wanted = wanted
+	return a
 }

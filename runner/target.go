@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/runner/consult"
 )
 
 // Facts is what the worker found out about its machine when it started.
@@ -61,7 +61,7 @@ type Observer struct {
 	// LeftMeanwhile, if set, returns the hosts that have left the run since the role started. Code that waits for other
 	// hosts should call AllLeft, which uses it.
 	LeftMeanwhile func() []string
-	// Controller lets the built-in roles query other hosts. If it is nil, every query fails.
+	// Controller lets a role query other hosts. If it is nil, every query fails.
 	Controller consult.Controller
 	// PartnerSide is the partner cluster's state at the start of the run, if the run reaches both clusters.
 	PartnerSide Side
@@ -99,10 +99,12 @@ type Engine interface {
 	Sign(ctx context.Context, request SigningRequest) ([]byte, error)
 	// Reach asks the controller to open a new connection to this host.
 	Reach(ctx context.Context) error
-	// Hold runs ActionHold or ActionRelease on the cluster's poolers, or ActionStrike on one other host.
-	Hold(ctx context.Context, action string) error
-	// SkipQuietly, EndRun, Offer and Fetch are as the methods of Target describe.
+	// Hold pauses the clients of the cluster's poolers, and Release resumes them.
+	Hold(ctx context.Context) error
+	Release(ctx context.Context) error
+	// Strike, SkipQuietly, EndRun, Offer and Fetch are as the methods of Target describe.
 	SkipQuietly(step, why string)
+	Strike(ctx context.Context) error
 	EndRun()
 	Offer(files []string)
 	Fetch(ctx context.Context, host string, number int) ([]byte, error)

@@ -4,8 +4,8 @@ import (
 	"context"
 	"maps"
 
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/packages/versions"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -27,7 +27,7 @@ func (m Packages) Check(ctx context.Context, r modules.Reader) (*modules.Change,
 
 // choosePeerVersions returns the peers' versions of the missing packages, where apt would choose others.
 func (m Packages) choosePeerVersions(ctx context.Context, r modules.Reader) (map[string]string, error) {
-	chosen, err := versions.ReadPeers(ctx, consult.FromContext(ctx)).Choose(ctx, r, m.Names...)
+	chosen, err := versions.ReadPeers(ctx, queries.FromContext(ctx)).Choose(ctx, r, m.Names...)
 	if err != nil || len(chosen) == 0 {
 		return nil, err
 	}

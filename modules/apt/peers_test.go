@@ -5,9 +5,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/modules/fake"
+	"github.com/pgrun/pgrun/runner/consult"
 )
 
 const policyOfTwo = `server:
@@ -30,13 +31,13 @@ client:
 
 func TestMissingPackagesGetThePeersVersions(t *testing.T) {
 	const old = "17.11-1+b1"
-	ctx := consult.WithController(t.Context(), func(context.Context, consult.Request) ([]consult.Answer, error) {
-		return []consult.Answer{
-			{Host: "source1", Foreign: true, Facts: map[string]string{"server": "17.12-1", "client": "17.12-1"}},
-			{Host: "lb1", Facts: map[string]string{"client": "17.12-1"}},
-			{Host: "db1", Facts: map[string]string{"server": old, "client": old}},
+	ctx := queries.WithController(t.Context(), consult.Fake(func(context.Context, consult.Request) ([]queries.Listing, error) {
+		return []queries.Listing{
+			{Host: "source1", Foreign: true, Value: map[string]string{"server": "17.12-1", "client": "17.12-1"}},
+			{Host: "lb1", Value: map[string]string{"client": "17.12-1"}},
+			{Host: "db1", Value: map[string]string{"server": old, "client": old}},
 		}, nil
-	})
+	}))
 	names := []string{"server", "client"}
 	h := fake.New()
 	h.Say(policyOfTwo, "apt-cache", "policy")

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -18,7 +18,7 @@ func (r *Role) Actions() []runner.Action {
 	return []runner.Action{
 		{Name: "check", Unanimous: true, Takes: []runner.Variable{versionsOf()}, Do: r.checkHost},
 		{Name: "ready", Do: r.prepareUpgrade},
-		{Name: consult.Versions, Show: showHeld},
+		runner.Answering(queries.Versions, showHeld),
 		{Name: "read-bundle", Unanimous: true, Wanted: usesBundle, Do: ensureIndex},
 		r.downloadAction(),
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/newhost"
@@ -31,14 +31,15 @@ func (r *Role) prepareUpgrade(ctx context.Context, t *runner.Target) error {
 }
 
 // showHeld reports the version of each package on hold.
-func showHeld(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
+func showHeld(ctx context.Context, o *runner.Observer) (answer queries.ByName, _ error) {
 	installed, err := apt.InstalledPackages(ctx, o)
+	answer = queries.ByName{}
 	for key, p := range installed {
 		if key == p.Name && p.Selection == "hold" && p.Installed() {
-			status.Add(p.Name, p.Version)
+			answer[p.Name] = p.Version
 		}
 	}
-	return status, err
+	return answer, err
 }
 
 // comparePeers prepares a host for packages that its peers have already. It sets up the source, since the checks of
@@ -111,11 +112,11 @@ func judgeVersion(ctx context.Context, t *runner.Target, name string) error {
 	if len(differing) == 0 {
 		return nil
 	}
-	members := slices.DeleteFunc(models, func(a consult.Answer) bool {
+	members := slices.DeleteFunc(models, func(a queries.Listing) bool {
 		return !slices.Contains(runner.Names(t.Group("postgres")), a.Host)
 	})
 	isServer := strings.HasPrefix(name, "postgresql-") && !strings.HasPrefix(name, "postgresql-client-")
-	isMatched := slices.ContainsFunc(members, func(a consult.Answer) bool { return !next.IsSourceBehind(a) })
+	isMatched := slices.ContainsFunc(members, func(a queries.Listing) bool { return !next.IsSourceBehind(a) })
 	if isServer && t.Host.In("postgres") && !next.IsInstalled && len(members) > 0 && !isMatched {
 		return next.RefuseSource(members[0], "an older release may be unable to use the data of a newer one")
 	}

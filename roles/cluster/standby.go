@@ -10,7 +10,7 @@ import (
 // Replicates reports whether the cluster is part of a primary/standby pair: it has a standby cluster, or was itself
 // created as a standby cluster.
 func Replicates(v *runner.View) bool {
-	if len(v.Related(runner.IsPartner)) > 0 {
+	if v.Watch.Partner != nil {
 		return true
 	}
 	published, _ := runner.Published[Published](v.Host, Name)

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/host/checkmode"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
@@ -160,9 +160,9 @@ func (m *member) findDatabases(ctx context.Context, t *runner.Target) (names []s
 		return nil, nil
 	}
 	// A host that gives no answer counts as new, or one that is down would keep every new cluster from starting.
-	answers, _ := t.Controller.Hosts(ctx, consult.MemberData)
+	answers, _ := queries.MemberData.Ask(ctx, t.Controller)
 	for _, a := range answers {
-		if a.Facts[consult.MemberData] != "" && t.Has("postgres", a.Host) {
+		if a.Value && t.Has("postgres", a.Host) {
 			names = append(names, a.Host)
 		}
 	}

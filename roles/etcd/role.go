@@ -113,7 +113,7 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 // hasMetricsPort reports whether etcd serves metrics on a separate port. That keeps monitor hosts away from the client
 // port, where they could overwrite Patroni's leader key.
 func hasMetricsPort(v *runner.View) bool {
-	return runner.Section[*pki.Role](v).Between() || v.Related(runner.Watches) != nil
+	return runner.Section[*pki.Role](v).Between() || len(v.Watch.By) > 0
 }
 
 // metricsAddress returns the address that the monitor hosts scrape.

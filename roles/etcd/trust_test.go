@@ -1,11 +1,12 @@
 package etcd
 
 import (
-	"fmt"
+	"encoding/json"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/roles/pki"
+	"github.com/pgrun/pgrun/runner/roletest"
 )
 
 func TestMemberReportsWhetherItTrustsTheCA(t *testing.T) {
@@ -15,16 +16,16 @@ func TestMemberReportsWhetherItTrustsTheCA(t *testing.T) {
 	check := func(trusted, want string) {
 		t.Helper()
 		h.Put(pki.AuthorityPath, trusted)
-		status, err := c.Action(t, "db1", Name, consult.TrustsCA).Show(t.Context(), c.Observer(t, "db1", Name, h))
+		status, err := roletest.Answer(t, c, Name, queries.TrustsCA, c.Observer(t, "db1", Name, h))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := fmt.Sprint(status.Facts); got != want {
+		if got, _ := json.Marshal(status); string(got) != want {
 			t.Errorf("%s, want %s", got, want)
 		}
 	}
-	check(other, "[]")
+	check(other, "null")
 	h.Put(walPath, walHead(1, 0xc1))
-	check(other, "[{trusts-ca false}]")
-	check(other+own, "[{trusts-ca true}]")
+	check(other, "false")
+	check(other+own, "true")
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/aptrepo"
@@ -135,14 +135,14 @@ func refuseNewHost(ctx context.Context, o *runner.Observer) error {
 		return err
 	}
 	members := next.Peers.Own().Holding(serverPackage)
-	members = slices.DeleteFunc(members, func(a consult.Answer) bool {
+	members = slices.DeleteFunc(members, func(a queries.Listing) bool {
 		return !slices.Contains(runner.Names(o.Group(Name)), a.Host) // a former member keeps its packages
 	})
 	if len(members) == 0 {
 		return nil
 	}
-	releaseOf := func(a consult.Answer) release { return parseRelease(a.Facts[serverPackage]) }
-	oldest := slices.MinFunc(members, func(a, b consult.Answer) int { return releaseOf(a).compare(releaseOf(b)) })
+	releaseOf := func(a queries.Listing) release { return parseRelease(a.Value[serverPackage]) }
+	oldest := slices.MinFunc(members, func(a, b queries.Listing) int { return releaseOf(a).compare(releaseOf(b)) })
 	return refuseBeside(o.Host.Name, next.Version, oldest.Host, releaseOf(oldest))
 }
 

@@ -69,8 +69,8 @@ func groupAddresses(v *runner.View, groups []string) []netip.Prefix {
 		}
 	}
 	if slices.Contains(groups, runner.Monitors) {
-		for _, watcher := range v.RelatedHosts(runner.Watches) {
-			list = append(list, hostPrefix(watcher.Address))
+		for _, watcher := range v.Watch.By {
+			list = append(list, hostPrefix(watcher))
 		}
 	}
 	return list

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/hostcmd/balancer"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -202,8 +202,8 @@ func (r *Role) serviceSpec(v *runner.View) service.Service {
 func (r *Role) Actions() []runner.Action {
 	common := r.addStallCheck(observe.WithStatus(service.Actions(r.serviceSpec), r.observeRoutes))
 	return append(common, service.Reload(r.serviceSpec), r.strikeAction(), r.routeAction(),
-		lostquorum.WitnessAction(), runner.Action{Name: consult.Routes, Show: r.showRoutes},
-		runner.Action{Name: consult.Limits, Show: r.showLimits}, r.startableAction(), r.finishTLSAction(),
+		lostquorum.WitnessAction(), runner.Answering(queries.Routes, r.showRoutes),
+		runner.Answering(queries.Limits, r.showLimits), r.startableAction(), r.finishTLSAction(),
 		endpoints.ImportAction("balancers", nil))
 }
 

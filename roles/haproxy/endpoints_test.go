@@ -28,7 +28,7 @@ func TestOnlyAPartneredClusterClosesItsPorts(t *testing.T) {
 		t.Errorf("without a partner:\n%s", log)
 	}
 
-	c.Watch.Partner = &runner.Related{Name: "milan"}
+	c.Watch.Partner = &runner.Watched{Name: "milan"}
 	b.Offer(fake.Package{Name: "nftables", Version: "1.1.3-1"})
 	b.SetUnit(modules.Unit{Name: "pgrun-endpoints.timer", LoadState: "loaded", ActiveState: "inactive"})
 	b.Say("[5000]", program.Path)

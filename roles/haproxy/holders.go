@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/change/cost"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/psql"
 	"github.com/pgrun/pgrun/runner"
@@ -28,7 +29,7 @@ func (r *Role) describeHolders(ctx context.Context, o *runner.Observer, port sta
 			RunOn(o.Host.Name, end)
 	}
 	servers, _ := listRouted(rows, port.proxy)
-	h := o.Controller.FindHolder(ctx, o.Host.Address, servers)
+	h := queries.FindHolder(ctx, o.Controller, o.Host.Address, servers)
 	members := o.Group("postgres")
 	if at := slices.Index(runner.Names(members), h.Host); at >= 0 {
 		detail += fmt.Sprintf("On %s, role %q has %d with the application name %q, of which %d are idle.", h.Host,

@@ -8,8 +8,8 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -54,22 +54,22 @@ func (r *Role) findLimits(ctx context.Context, o *runner.Observer, rows []statsR
 	return findings
 }
 
-// showLimits is the action consult.Limits. A limit that somebody has set by hand is not the application's doing.
-func (r *Role) showLimits(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
+// showLimits is the action queries.Limits. A limit that somebody has set by hand is not the application's doing.
+func (r *Role) showLimits(ctx context.Context, o *runner.Observer) (answer queries.Reached, _ error) {
 	text, err := r.fetchStats(ctx, o.Reader, "/;csv")
 	if err != nil {
-		return status, err
+		return answer, err
 	}
 	rows, err := statisticsLines(text)
 	if err != nil {
-		return status, err
+		return answer, err
 	}
 	for _, row := range rows {
 		if r.abilitiesOf(row.proxy)&runner.Writes != 0 && row.isNearlyFullPort(r.MaxConnections) {
-			status.Add(string(consult.BalancerLimit), row.describeLimit(r.MaxConnections))
+			answer = queries.Reached{queries.BalancerLimit: row.describeLimit(r.MaxConnections)}
 		}
 	}
-	return status, nil
+	return answer, nil
 }
 
 func (row statsRow) isNearlyFullPort(limit int) bool {

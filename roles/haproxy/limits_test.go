@@ -8,10 +8,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/roletest"
 )
 
 func TestStatusOfConnectionLimits(t *testing.T) {
@@ -44,9 +45,9 @@ func TestStatusOfConnectionLimits(t *testing.T) {
 			x.want != "" && (!strings.Contains(found[0].String(), x.want) || found[0].Hinders != x.hinders || found[0].Broken) {
 			t.Errorf("%s: %+v", name, found)
 		}
-		limits, err := c.Action(t, "lb1", "haproxy", consult.Limits).Show(t.Context(), c.Observer(t, "lb1", "haproxy", b))
-		if (len(limits.Facts) == 1) != (name == "nearly full") { // the others were set by hand, or keep no writer out
-			t.Errorf("%s: the application's limits are %+v, %v", name, limits.Facts, err)
+		limits, err := roletest.Answer(t, c, "haproxy", queries.Limits, c.Observer(t, "lb1", "haproxy", b))
+		if (len(limits) == 1) != (name == "nearly full") { // the others were set by hand, or keep no writer out
+			t.Errorf("%s: the application's limits are %+v, %v", name, limits, err)
 		}
 	}
 }

@@ -197,7 +197,7 @@ func (r *Role) metricsEndpoints(v *runner.View, at netip.Addr) []runner.Endpoint
 // allowedGroups returns the inventory groups whose hosts may connect to one of HAProxy's ports.
 func (r *Role) allowedGroups(v *runner.View, port int) []string {
 	// Another cluster's monitor hosts are not in the group "all", but they need the statistics port.
-	if port == r.StatisticsPort && v.Related(runner.Watches) != nil {
+	if port == r.StatisticsPort && len(v.Watch.By) > 0 {
 		return []string{"all", runner.Monitors}
 	}
 	return []string{"all"}

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -23,19 +23,20 @@ const (
 
 // showRoutes reports for each server whether writes would reach it if it were the leader. It goes by the running
 // configuration, which may be older than the inventory.
-func (r *Role) showRoutes(ctx context.Context, o *runner.Observer) (status runner.Status, err error) {
+func (r *Role) showRoutes(ctx context.Context, o *runner.Observer) (answer queries.ByName, err error) {
 	u, err := o.Unit(ctx, unit)
 	if err != nil || !u.Running() {
-		return status, err
+		return answer, err
 	}
 	text, err := o.ReadFile(ctx, configPath, 0)
 	if err != nil {
-		return status, err
+		return answer, err
 	}
 	blocked := probeServers(ctx, o, string(text))
 	states, err := r.awaitChecks(ctx, o, blocked)
+	answer = queries.ByName{}
 	for _, s := range states {
-		why := consult.Reachable
+		why := queries.Reachable
 		switch {
 		case s.isDisabled():
 			why = fmt.Sprintf("it is set to %s at HAProxy's socket (to re-enable it on that balancer: `sudo %s`)", s.status,
@@ -45,9 +46,9 @@ func (r *Role) showRoutes(ctx context.Context, o *runner.Observer) (status runne
 		case s.lacksResponse():
 			why = "HAProxy's health check gets no response from Patroni (" + s.check + ")"
 		}
-		status.Add(s.server, why)
+		answer[s.server] = why
 	}
-	return status, err
+	return answer, err
 }
 
 // lacksResponse reports whether the last health check ended without a response, be it positive or negative.

@@ -10,7 +10,7 @@ import (
 // Footprints returns the log forwarder, unless the machine also works for other clusters.
 func (*Role) Footprints(_ context.Context, o *runner.Observer, c runner.Claims) ([]runner.Footprint, error) {
 	f := runner.Footprint{Proof: unitPath, Stage: runner.StageMachine}
-	if len(o.Related(runner.IsGuest))+len(o.Related(runner.IsWatched)) == 0 {
+	if !o.Host.HasGuests() && len(o.Watch.Clusters) == 0 {
 		f.Units, f.Files = []string{unit}, []string{configPath, caPath, unitPath}
 	} else if len(c.Certificates) > 0 {
 		f.Kept = []string{pki.AuthorityPath, pki.CertificatePath(Name), pki.KeyPath(Name)}

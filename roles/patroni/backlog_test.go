@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -79,7 +79,7 @@ func (s busyScene) run(t *testing.T) (request string, after time.Duration, err e
 	target, _ := in.Target(t, host, "patroni", m, false)
 	target.MaxOutage.IsSet, target.MaxOutage.Max = s.maxOutage > 0, s.maxOutage
 	ctx := t.Context()
-	target.Controller = answerWith(consult.Answer{Host: s.unfit, Refusal: "it hangs"})
+	target.Controller = answerWith(queries.Objection{Host: s.unfit, Value: runner.Refusing("it hangs")})
 	action := in.Action(t, host, "patroni", cmp.Or(s.action, "switchover"))
 	if err := action.Gate(ctx, target.Observer); err != nil {
 		t.Errorf("a lag of 0.4 s is refused: %v", err)

@@ -9,18 +9,18 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// refuseUnfit is the action consult.Fitness. Of replay it reports only a hang, since a handover waits for a lag.
-func refuseUnfit(ctx context.Context, t *runner.Target) error {
-	node, err := rest.Of(t.Host).Node(ctx, t)
+// refuseUnfit answers queries.Fitness. Of replay it reports only a hang, since a handover waits for a lag.
+func refuseUnfit(ctx context.Context, o *runner.Observer) error {
+	node, err := rest.Of(o.Host).Node(ctx, o)
 	if !node.Up() || node.HoldsLock() {
 		return err
 	}
-	state, hangs, err := readServer(ctx, t.Observer, false)
+	state, hangs, err := readServer(ctx, o, false)
 	if err == nil && !state.Paused && len(hangs) == 0 {
-		hangs, err = state.Replay.findStall(ctx, t.Observer, replayState.suspectHang)
+		hangs, err = state.Replay.findStall(ctx, o, replayState.suspectHang)
 	}
-	rejected := reconnection.CheckCertificateFile(ctx, t.Observer)
-	for _, f := range slices.Concat(hangs, rejected, state.overrideFindings(t.View, false)) {
+	rejected := reconnection.CheckCertificateFile(ctx, o)
+	for _, f := range slices.Concat(hangs, rejected, state.overrideFindings(o.View, false)) {
 		if f.Stops&runner.Failover != 0 {
 			return f.Refuse()
 		}

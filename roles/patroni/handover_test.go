@@ -8,50 +8,51 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/consult"
 )
 
 // newRoutes returns the answer of a balancer that reaches all members but those named.
-func newRoutes(balancer string, cut ...string) consult.Answer {
-	a := consult.Answer{Host: balancer, Facts: map[string]string{}}
+func newRoutes(balancer string, cut ...string) queries.Listing {
+	a := queries.Listing{Host: balancer, Value: map[string]string{}}
 	for _, name := range []string{"db1", "db2", "db3"} {
-		a.Facts[name] = consult.Reachable
+		a.Value[name] = queries.Reachable
 	}
 	for _, name := range cut {
-		a.Facts[name] = "port 5432 does not respond"
+		a.Value[name] = "port 5432 does not respond"
 	}
 	return a
 }
 
-func answerWith(answers ...consult.Answer) consult.Controller {
-	return func(context.Context, consult.Request) ([]consult.Answer, error) { return answers, nil }
+func answerWith[T any](answers ...consult.Answer[T]) consult.Controller {
+	return consult.Fake(func(context.Context, consult.Request) ([]consult.Answer[T], error) { return answers, nil })
 }
 
 func TestSwitchoverAsksTheBalancers(t *testing.T) {
 	lacking := newRoutes("lb1")
-	delete(lacking.Facts, "db2")
+	delete(lacking.Value, "db2")
 	for name, c := range map[string]struct {
-		routes                    []consult.Answer
+		routes                    []queries.Listing
 		to, picks, refuses, warns string
 	}{
-		"all are reached":  {routes: []consult.Answer{newRoutes("lb1")}, picks: "to db2 or db3"},
-		"one is cut off":   {routes: []consult.Answer{newRoutes("lb1"), newRoutes("lb2", "db2")}, picks: "to db3"},
-		"one is not known": {routes: []consult.Answer{lacking}, picks: "to db3"},
-		"the named one is cut off": {routes: []consult.Answer{newRoutes("lb1"), newRoutes("lb2", "db2")}, to: "db2",
+		"all are reached":  {routes: []queries.Listing{newRoutes("lb1")}, picks: "to db2 or db3"},
+		"one is cut off":   {routes: []queries.Listing{newRoutes("lb1"), newRoutes("lb2", "db2")}, picks: "to db3"},
+		"one is not known": {routes: []queries.Listing{lacking}, picks: "to db3"},
+		"the named one is cut off": {routes: []queries.Listing{newRoutes("lb1"), newRoutes("lb2", "db2")}, to: "db2",
 			refuses: "db2 cannot be reached from the balancer lb2 (port 5432 does not respond)"},
-		"each from another balancer": {routes: []consult.Answer{newRoutes("lb1", "db3"), newRoutes("lb2", "db2")},
+		"each from another balancer": {routes: []queries.Listing{newRoutes("lb1", "db3"), newRoutes("lb2", "db2")},
 			refuses: "there is no replica that could take over: db2 cannot be reached from the balancer lb2"},
-		"the leader too":     {routes: []consult.Answer{newRoutes("lb1", "db1", "db2")}, picks: "to db3"},
-		"HAProxy is stopped": {routes: []consult.Answer{newRoutes("lb1"), {Host: "lb2"}}, picks: "to db2 or db3"},
-		"a balancer is down": {routes: []consult.Answer{newRoutes("lb1", "db3"), {Host: "lb2", Unknown: "no route"}},
+		"the leader too":     {routes: []queries.Listing{newRoutes("lb1", "db1", "db2")}, picks: "to db3"},
+		"HAProxy is stopped": {routes: []queries.Listing{newRoutes("lb1"), {Host: "lb2"}}, picks: "to db2 or db3"},
+		"a balancer is down": {routes: []queries.Listing{newRoutes("lb1", "db3"), {Host: "lb2", Unknown: "no route"}},
 			picks: "to db2", warns: "it was not checked whether lb2 can reach the next leader of orders: no route"},
-		"a balancer is cut off": {routes: []consult.Answer{newRoutes("lb1"), newRoutes("lb2", "db1", "db2", "db3")},
+		"a balancer is cut off": {routes: []queries.Listing{newRoutes("lb1"), newRoutes("lb2", "db1", "db2", "db3")},
 			picks: "to db2 or db3", warns: "the balancer lb2 reaches no member"},
-		"the only balancer is cut off": {routes: []consult.Answer{newRoutes("lb1", "db1", "db2", "db3")},
+		"the only balancer is cut off": {routes: []queries.Listing{newRoutes("lb1", "db1", "db2", "db3")},
 			refuses: "there is no replica that could take over"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -213,8 +214,8 @@ func TestForcedResumeMakesNoSecondPrimary(t *testing.T) {
 }
 
 func TestForcedResumeAsksALeaderThatOnlyTheControllerReaches(t *testing.T) {
-	for want, answer := range map[string]consult.Answer{
-		"a second primary":           {Host: "db1", Refusal: "PostgreSQL on db1 accepts writes"},
+	for want, answer := range map[string]queries.Objection{
+		"a second primary":           {Host: "db1", Value: runner.Refusing("PostgreSQL on db1 accepts writes")},
 		"unknown whether PostgreSQL": {Host: "db1", Unknown: "is unreachable"},
 		"has not received are lost":  {Host: "db1"},
 	} {
@@ -230,7 +231,7 @@ func TestForcedResumeAsksALeaderThatOnlyTheControllerReaches(t *testing.T) {
 		target, steps := in.Target(t, "db2", "patroni", m, true)
 		target.Controller = answerWith(answer)
 		err := in.Action(t, "db2", "patroni", "resume").Do(t.Context(), target)
-		if got := fmt.Sprint(err, steps.Warnings()); runner.IsRefused(err) != (answer.Refusal != "") ||
+		if got := fmt.Sprint(err, steps.Warnings()); runner.IsRefused(err) != (answer.Value != nil) ||
 			!strings.Contains(got, want) {
 			t.Errorf("with %+v: %s", answer, got)
 		}

@@ -6,13 +6,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/internal/census/censustest"
 	"github.com/pgrun/pgrun/roles/internal/member/maintenance"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/consult"
+	"github.com/pgrun/pgrun/runner/roletest"
 )
 
 func TestNewMemberThatLacksALibrary(t *testing.T) {
@@ -27,25 +29,25 @@ func TestNewMemberThatLacksALibrary(t *testing.T) {
 		return output, nil
 	}, psqlPath)
 	target, _ := c.Target(t, "db1", "patroni", leader, false)
-	status, err := c.Action(t, "db1", "patroni", consult.Files).Show(t.Context(), target.Observer)
+	status, err := roletest.Answer(t, c, "patroni", queries.Files, target.Observer)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(status.Facts) != 1 {
-		t.Fatalf("the leader reports %v", status.Facts)
+	if len(status) != 1 {
+		t.Fatalf("the leader reports %v", status)
 	}
-	needed := consult.Answer{Host: "db1", Facts: map[string]string{status.Facts[0].Name: status.Facts[0].Value}}
+	needed := queries.Listing{Host: "db1", Value: status}
 
 	for _, x := range []struct {
 		name, version, file string
-		answer              consult.Answer
+		answer              queries.Listing
 		refusal, warning    string
 	}{
 		{name: "has it", version: "2-1", file: library, answer: needed},
 		{name: "has data", version: "2-1", file: "/var/lib/postgresql/17/orders/global/pg_control", answer: needed},
 		{name: "newer package", version: "2-1", answer: needed, refusal: "-pgdg-archive]"},
 		{name: "same package", version: "1-2", answer: needed, refusal: "add a package that provides it"},
-		{name: "no answer", version: "2-1", answer: consult.Answer{Host: "db1", Unknown: "is unreachable"},
+		{name: "no answer", version: "2-1", answer: queries.Listing{Host: "db1", Unknown: "is unreachable"},
 			warning: "db1: is unreachable"},
 	} {
 		h := fake.New()
@@ -55,12 +57,12 @@ func TestNewMemberThatLacksALibrary(t *testing.T) {
 			h.Put(x.file, "17")
 		}
 		target, steps := c.Target(t, "db2", "patroni", h, false)
-		target.Controller = func(_ context.Context, r consult.Request) ([]consult.Answer, error) {
-			if r.Action == consult.Versions {
-				return []consult.Answer{{Host: "db1", Facts: map[string]string{extension: "1-1"}}}, nil
+		target.Controller = consult.Fake(func(_ context.Context, r consult.Request) ([]queries.Listing, error) {
+			if r.Name == string(queries.Versions) {
+				return []queries.Listing{{Host: "db1", Value: map[string]string{extension: "1-1"}}}, nil
 			}
-			return []consult.Answer{x.answer, {Host: "db2"}}, nil
-		}
+			return []queries.Listing{x.answer, {Host: "db2"}}, nil
+		})
 		err := maintenance.RefuseMissingFiles(t.Context(), target)
 		if runner.IsRefused(err) != (x.refusal != "") || !strings.Contains(fmt.Sprint(err), x.refusal) {
 			t.Errorf("%s: %v, want %q", x.name, err, x.refusal)

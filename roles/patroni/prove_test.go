@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/haproxy"
@@ -19,6 +19,7 @@ import (
 	"github.com/pgrun/pgrun/roles/keepalived"
 	"github.com/pgrun/pgrun/roles/patroni"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/consult"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
@@ -153,16 +154,16 @@ func TestProveAtAConnectionLimit(t *testing.T) {
 	in.Hosts = append(in.Hosts, roletest.Host{Name: "lb2", Address: "10.0.0.22", Groups: []string{"balancers"}})
 	for name, c := range map[string]struct {
 		host, reply   string // lb2 gives the reply
-		kind          consult.LimitKind
+		kind          queries.LimitKind
 		isGate, warns bool
 	}{
-		"the leader":       {host: "db1", kind: consult.MemberLimit, warns: true},
-		"that balancer":    {host: "lb2", kind: consult.BalancerLimit, warns: true},
-		"a replica":        {host: "db2", kind: consult.MemberLimit},
-		"another balancer": {host: "lb1", kind: consult.BalancerLimit},
-		"only its pooler":  {host: "lb2", kind: consult.PoolerLimit},
-		"a denied login":   {host: "db1", kind: consult.MemberLimit, reply: "no pg_hba.conf entry"},
-		"between reboots":  {host: "db1", kind: consult.MemberLimit, isGate: true},
+		"the leader":       {host: "db1", kind: queries.MemberLimit, warns: true},
+		"that balancer":    {host: "lb2", kind: queries.BalancerLimit, warns: true},
+		"a replica":        {host: "db2", kind: queries.MemberLimit},
+		"another balancer": {host: "lb1", kind: queries.BalancerLimit},
+		"only its pooler":  {host: "lb2", kind: queries.PoolerLimit},
+		"a denied login":   {host: "db1", kind: queries.MemberLimit, reply: "no pg_hba.conf entry"},
+		"between reboots":  {host: "db1", kind: queries.MemberLimit, isGate: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			m := newMachine(t, "db1")
@@ -174,9 +175,9 @@ func TestProveAtAConnectionLimit(t *testing.T) {
 				return "", nil
 			}, "/usr/lib/postgresql/17/bin/psql")
 			target, steps := in.Target(t, "db1", "patroni", m, false)
-			target.Controller = func(context.Context, consult.Request) ([]consult.Answer, error) {
-				return []consult.Answer{{Host: c.host, Facts: map[string]string{string(c.kind): "full"}}}, nil
-			}
+			target.Controller = consult.Fake(func(context.Context, consult.Request) ([]queries.Listing, error) {
+				return []queries.Listing{{Host: c.host, Value: map[string]string{string(c.kind): "full"}}}, nil
+			})
 			role := attach.Patroni(runner.Section[*patroni.Role](target.View))
 			if recovered, _ := runner.ActionOf(role, "recovered"); c.isGate {
 				_ = recovered.Do(t.Context(), target) // only the write is of interest

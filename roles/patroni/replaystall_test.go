@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
@@ -37,8 +37,9 @@ func TestReplayIsJudgedByTime(t *testing.T) {
 				t.Errorf("%s: after %s: %s, %v", name, time.Since(began), causes, err)
 			}
 			target, _ := in.Target(t, "db2", "patroni", m, false)
-			if err := in.Action(t, "db2", "patroni", consult.Fitness).Do(t.Context(), target); (err != nil) != c.isHung {
-				t.Errorf("%s: as a candidate: %v", name, err)
+			objection, err := roletest.Answer(t, in, "patroni", queries.Fitness, target.Observer)
+			if err != nil || (objection != nil) != c.isHung {
+				t.Errorf("%s: as a candidate: %v, %v", name, objection, err)
 			}
 		})
 	}

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/logs/history"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/status/audit"
 	"github.com/pgrun/pgrun/internal/status/details"
 	"github.com/pgrun/pgrun/internal/status/observed"
@@ -83,10 +83,10 @@ func (r *run) listActions() []runner.Action {
 		{Name: "ready", Do: seam.InOrder(refuseOtherMajor, work.Ready)},
 		{Name: "healthy", Do: work.AwaitHealthy},
 		{Name: "rotatable", Do: work.CheckRotatable},
-		{Name: consult.Fitness, Do: refuseUnfit},
-		{Name: consult.Limits, Show: showLimits},
-		{Name: consult.Holders, Show: sessions.ShowHolders},
-		{Name: consult.Lockouts, Show: memberlogin.ShowLockouts},
+		runner.Answering(queries.Fitness, queries.Object(refuseUnfit)),
+		runner.Answering(queries.Limits, showLimits),
+		runner.Answering(queries.Holders, sessions.ShowHolders),
+		runner.Answering(queries.Lockouts, memberlogin.ShowLockouts),
 		{Name: "recovered", Do: func(ctx context.Context, t *runner.Target) error {
 			r.isRebooting = true
 			return t.Ensure(ctx, work.WakeSelfWhileWaiting(t.View, work.Whole(t)))

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/member"
@@ -213,15 +213,15 @@ func (s serverState) connectionFindings(login psql.Login) []runner.Finding {
 	return []runner.Finding{f.Explain("The role %q has %d of them.", journald.Clean(s.Holder.Role), s.Holder.Sessions)}
 }
 
-// showLimits is the action consult.Limits.
-func showLimits(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
+// showLimits is the action queries.Limits.
+func showLimits(ctx context.Context, o *runner.Observer) (answer queries.Reached, _ error) {
 	server := sessions.NewServer(o)
 	s, _, err := readServer(ctx, server.Observer, false)
 	if err != nil {
-		return status, err
+		return answer, err
 	}
 	for _, f := range s.connectionFindings(server.Login()) {
-		status.Add(string(consult.MemberLimit), f.What.String())
+		answer = queries.Reached{queries.MemberLimit: f.What.String()}
 	}
-	return status, nil
+	return answer, nil
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
@@ -25,9 +25,9 @@ func TestStatusOfConnections(t *testing.T) {
 			want != "" && (!strings.HasPrefix(found[0].String(), want) || found[0].Broken || found[0].Settles != 0) {
 			t.Errorf("%d free: %+v", free, found)
 		}
-		limits, err := in.Action(t, "db1", "patroni", consult.Limits).Show(t.Context(), in.Observer(t, "db1", "patroni", m))
-		if len(limits.Facts) != len(found) {
-			t.Errorf("%d free: the limits are %+v, %v", free, limits.Facts, err)
+		limits, err := roletest.Answer(t, in, "patroni", queries.Limits, in.Observer(t, "db1", "patroni", m))
+		if len(limits) != len(found) {
+			t.Errorf("%d free: the limits are %+v, %v", free, limits, err)
 		}
 	}
 }

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/logs/history"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/internal/status/audit"
 	"github.com/pgrun/pgrun/internal/status/details"
@@ -51,7 +51,8 @@ func (r *Role) Actions() []runner.Action {
 	return append(append(actions, service.Reload(r.serviceSpec),
 		runner.Action{Name: "check", Wanted: r.Wanted, Unanimous: true, Do: r.runPreflight},
 		runner.Action{Name: runner.ActionIdle, Wanted: r.takesBackups, Do: r.refuseRebootDuringBackup},
-		runner.Action{Name: consult.AwaitIdle, Wanted: r.takesBackups, Do: r.awaitBackup},
+		runner.Answering(queries.Idle, queries.Object(refuseDuringBackup)).Where(r.takesBackups),
+		runner.Action{Name: runner.ActionAwaitIdle, Wanted: r.takesBackups, Do: r.awaitBackup},
 		runner.Action{Name: "archivable", Wanted: r.backsUpToOneOfSeveral, Unanimous: true, Do: r.checkArchivable},
 		runner.Action{Name: "archive", Wanted: r.Wanted, Alike: installedVersion, SameVersion: true,
 			Do: withLocales(r.ensureArchive)},
@@ -63,8 +64,8 @@ func (r *Role) Actions() []runner.Action {
 		runner.Action{Name: clonestate.Stanza, Wanted: r.takesBackups, Unanimous: true, Do: r.adoptClone},
 		runner.Action{Name: "begin-backup", Wanted: r.takesBackups, Do: r.backupAction(false)},
 		runner.Action{Name: details.Action, Wanted: r.takesBackups, Show: r.showTimelines},
-		runner.Action{Name: consult.Backups, Wanted: isBackupHost, Show: r.showStoredBackups},
-		runner.Action{Name: consult.BackupGauge, Wanted: r.takesBackups, Show: r.showBackupGauge},
+		runner.Answering(queries.Backups, r.showStoredBackups).Where(isBackupHost),
+		runner.Answering(queries.BackupGauge, r.showBackupGauge).Where(r.takesBackups),
 		r.historyAction(),
 		runner.Action{Name: audit.Action, Wanted: r.takesBackups, Show: r.auditBackups},
 		r.destroyCheckAction(), r.destroyBackupsAction(),
@@ -93,14 +94,18 @@ func (r *Role) refuseRebootDuringBackup(ctx context.Context, t *runner.Target) e
 	if t.Check && r.statusHost(t.View).ReadBackupGauge(ctx, t).What != "" {
 		return nil // a real run would have waited
 	}
-	has, err := repo.Read(ctx, t, repo.Of(t.View))
+	return refuseDuringBackup(ctx, t.Observer)
+}
+
+func refuseDuringBackup(ctx context.Context, o *runner.Observer) error {
+	has, err := repo.Read(ctx, o, repo.Of(o.View))
 	if err != nil {
 		return err
 	}
 	if !has.Status.Lock.Backup.Held {
 		return nil
 	}
-	return runner.Refusing("a backup of %s is running, and a reboot would interrupt it", t.Cluster).
+	return runner.Refusing("a backup of %s is running, and a reboot would interrupt it", o.Cluster).
 		Next("run the same command again when the backup has finished").
 		Next("to see its progress, run `pgrun status`")
 }

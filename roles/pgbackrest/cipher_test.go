@@ -179,7 +179,7 @@ func TestPasswordOfPartnersBucket(t *testing.T) {
 		storageWith(newSecret + ", partner_cipher_pass: " + oldSecret): oldSecret,
 	} {
 		c, h := newInventory(t, section), newMachine()
-		c.Watch.Partner = &runner.Related{Name: "paris", Hosts: []runner.Peer{{
+		c.Watch.Partner = &runner.Watched{Name: "paris", Hosts: []runner.Peer{{
 			Name: "db3", Groups: []string{"postgres"},
 			Told: map[string]json.RawMessage{"pgbackrest": []byte(`{"bucket": {"Bucket": "paris"}}`)},
 		}}}

@@ -14,8 +14,8 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/hostcmd/archive"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
@@ -188,30 +188,20 @@ func warnOfFormerHosts(ctx context.Context, t *runner.Target) {
 	}
 }
 
-// The facts of consult.Backups.
-const (
-	factFolder  = "folder"
-	factBackups = "backups" // how many
-	factSegment = "segment" // the last one in the archive
-	factArrived = "arrived" // when that segment did
-)
-
-func (r *Role) showStoredBackups(ctx context.Context, o *runner.Observer) (stored runner.Status, _ error) {
+func (r *Role) showStoredBackups(ctx context.Context, o *runner.Observer) (answer queries.Repository, _ error) {
 	names, err := o.ReadDir(ctx, r.Folder+"/backup/"+o.Cluster)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return stored, err
+		return answer, err
 	}
-	stored.Add(factFolder, r.Folder)
-	stored.Add(factBackups, strconv.Itoa(len(slices.DeleteFunc(names, func(n string) bool { return !repo.IsLabel(n) }))))
+	answer.Directory, answer.HasBackups = r.Folder, slices.ContainsFunc(names, repo.IsLabel)
 	if file := findLastSegment(ctx, o, r.archiveDir()+"/"+o.Cluster); file != "" {
 		stat, err := o.Lstat(ctx, file)
 		if err != nil {
-			return stored, err
+			return answer, err
 		}
-		stored.Add(factSegment, path.Base(file)[:segmentLength])
-		stored.Add(factArrived, stat.ModTime.UTC().Format(time.RFC3339))
+		answer.Segment, answer.Arrived = path.Base(file)[:segmentLength], stat.ModTime.UTC().Truncate(time.Second)
 	}
-	return stored, nil
+	return answer, nil
 }
 
 const segmentLength, timelineLength = 24, 8 // in a segment's name
@@ -239,18 +229,17 @@ func findLastSegment(ctx context.Context, r modules.Reader, dir string) string {
 
 // successor is a backup host that a database host has not archived to yet.
 type successor struct {
-	runner.Peer        // the zero Peer if there is none
-	folder      string // "" if the host could not be asked
-	hasBackups  bool   // they are a copy, or from an earlier time in the inventory
-	segment     string // the last one in its archive
-	arrived     time.Time
+	runner.Peer // the zero Peer if there is none
+	// Repository has no directory if the host could not be asked. Its backups are a copy, or from an earlier time in the
+	// inventory.
+	queries.Repository
 }
 
 // findLack reports whether the successor lacks WAL that has been archived, and since when. The time is zero if none of
 // its moments can be restored: it has no backups, or lacks the history of the later timelines.
 func (next successor) findLack(ctx context.Context, t *runner.Target, has repo.Stanza) (since time.Time, _ bool) {
-	if !next.hasBackups || next.segment == "" {
-		return since, !next.hasBackups
+	if !next.HasBackups || next.Segment == "" {
+		return since, !next.HasBackups
 	}
 	last, _ := has.Last(0)
 	newest := has.NewestSegmentOf(has.Current(last.Database.Repository))
@@ -263,10 +252,10 @@ func (next successor) findLack(ctx context.Context, t *runner.Target, has repo.S
 			}
 		}
 	}
-	if strings.HasPrefix(newest, next.segment[:min(timelineLength, len(next.segment))]) {
-		since = next.arrived
+	if strings.HasPrefix(newest, next.Segment[:min(timelineLength, len(next.Segment))]) {
+		since = next.Arrived
 	}
-	return since, next.segment < newest
+	return since, next.Segment < newest
 }
 
 func findSuccessor(ctx context.Context, t *runner.Target, former []archive.Repository) (next successor) {
@@ -278,13 +267,10 @@ func findSuccessor(ctx context.Context, t *runner.Target, former []archive.Repos
 		return next
 	}
 	next.Peer = hosts[i]
-	answers, _ := t.Controller.Hosts(ctx, consult.Backups) // there are none with --local
+	answers, _ := queries.Backups.Ask(ctx, t.Controller) // there are none with --local
 	for _, a := range answers {
 		if a.Host == next.Name {
-			count, _ := strconv.Atoi(a.Facts[factBackups])
-			next.folder, next.hasBackups = a.Facts[factFolder], count > 0
-			next.segment = a.Facts[factSegment]
-			next.arrived, _ = time.Parse(time.RFC3339, a.Facts[factArrived])
+			next.Repository = a.Value
 		}
 	}
 	return next
@@ -323,24 +309,24 @@ func (next successor) describeLoss(t *runner.Target, old archive.Repository, mom
 	loss := fmt.Sprintf("%s can no longer be restored, because their backups stay on the former backup host %s", moments,
 		old.Name)
 	lack, own := next.Name+" has no copy", ""
-	if next.hasBackups {
-		lack = fmt.Sprintf("the repository on %s ends with the WAL segment %s", next.Name, next.segment)
+	if next.HasBackups {
+		lack = fmt.Sprintf("the repository on %s ends with the WAL segment %s", next.Name, next.Segment)
 		own = fmt.Sprintf("the backups that %s has now and ", next.Name)
 	}
 	switch {
 	case next.Name == "":
 		return advice.Say(loss + ". To keep them, leave that host in the inventory until they have expired")
-	case next.folder == "":
+	case next.Directory == "":
 		return advice.Format("%s. Unless you have copied its repository to %s, see %s", loss, next.Name, manual)
 	case old.Guest || next.Guest(): // their files have other owners
 		return advice.Format("%s. Also, %s. To copy the repository, see %s", loss, lack, manual)
 	}
-	transfer := fmt.Sprintf("ssh %s sudo tar -C %s -c %s | ssh %s sudo tar -C %[2]s -x", old.Host, path.Dir(next.folder),
-		path.Base(next.folder), next.Address)
+	transfer := fmt.Sprintf("ssh %s sudo tar -C %s -c %s | ssh %s sudo tar -C %[2]s -x", old.Host, path.Dir(next.Directory),
+		path.Base(next.Directory), next.Address)
 	setAside := fmt.Sprintf("ssh %s 'for d in archive backup; do sudo mv -T %s/$d/%s %[2]s/$d.unused-$(date +%%s) || "+
-		"exit; done'", next.Address, next.folder, t.Cluster)
+		"exit; done'", next.Address, next.Directory, t.Cluster)
 	switch {
-	case t.Check && next.hasBackups:
+	case t.Check && next.HasBackups:
 		return advice.Format("%s. Also, %s. Unless %s is lost, you can keep its backups in place of the backups that %s has "+
 			"now (%s). Before site.yml, stop the service and timers of %[3]s, and run `%[6]s`; then run `%s`",
 			loss, lack, old.Name, next.Name, manual, setAside, transfer)

@@ -10,9 +10,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
+	"github.com/pgrun/pgrun/runner/consult"
+	"github.com/pgrun/pgrun/runner/roletest"
 )
 
 // answerBackups makes a backup unit add a backup in segment 6 to the repository, unless failure is set.
@@ -210,20 +212,13 @@ func TestNewBackupHostNamesTheLostMoments(t *testing.T) {
 		}
 		target, steps := c.Target(t, "db1", "pgbackrest", h, x.isCheck)
 		if !x.isLocal {
-			target.Controller = func(ctx context.Context, r consult.Request) ([]consult.Answer, error) {
-				if r.Action != consult.Backups {
+			target.Controller = consult.Fake(func(_ context.Context, r consult.Request) ([]consult.Answer[queries.Repository], error) {
+				if r.Name != string(queries.Backups) {
 					return nil, nil
 				}
-				s, err := c.Action(t, "backup1", "pgbackrest", r.Action).Show(ctx, c.Observer(t, "backup1", "pgbackrest", next))
-				if err != nil {
-					return nil, err
-				}
-				answer := consult.Answer{Host: "backup1", Facts: map[string]string{}}
-				for _, fact := range s.Facts {
-					answer.Facts[fact.Name] = fact.Value
-				}
-				return []consult.Answer{answer}, nil
-			}
+				stored, err := roletest.Answer(t, c, "pgbackrest", queries.Backups, c.Observer(t, "backup1", "pgbackrest", next))
+				return []consult.Answer[queries.Repository]{{Host: "backup1", Value: stored}}, err
+			})
 		}
 		if err := c.Role(t, "db1", "pgbackrest").Apply(ctx, target); err != nil {
 			t.Fatalf("%s: %v", name, err)

@@ -3,6 +3,7 @@ package pgbackrest
 import (
 	"context"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/roles/internal/status/backupstatus"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -15,8 +16,8 @@ func (r *Role) showTimelines(ctx context.Context, o *runner.Observer) (runner.St
 	return r.statusHost(o.View).Describe(ctx, o), nil
 }
 
-func (r *Role) showBackupGauge(ctx context.Context, o *runner.Observer) (runner.Status, error) {
-	return r.statusHost(o.View).ShowBackupGauge(ctx, o)
+func (r *Role) showBackupGauge(ctx context.Context, o *runner.Observer) (gauge.Reading, error) {
+	return r.statusHost(o.View).ReadBackupGauge(ctx, o), nil
 }
 
 func (r *Role) auditBackups(ctx context.Context, o *runner.Observer) (runner.Status, error) {

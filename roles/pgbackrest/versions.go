@@ -5,8 +5,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/packages/versions"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/aptrepo"
@@ -97,8 +97,8 @@ func needsAlignment(ctx context.Context, o *runner.Observer) bool {
 	}
 	own, _ := apt.InstalledVersion(ctx, o, mainPackage) // the caller has just read it
 	users := runner.Names(slices.Concat(o.Group("postgres"), o.Group(group)))
-	return slices.ContainsFunc(versions.ReadPeers(ctx, o.Controller).Own(), func(a consult.Answer) bool {
+	return slices.ContainsFunc(versions.ReadPeers(ctx, o.Controller).Own(), func(a queries.Listing) bool {
 		return a.Unknown == "" && slices.Contains(users, a.Host) &&
-			versions.Upstream(a.Facts[mainPackage]) != versions.Upstream(own)
+			versions.Upstream(a.Value[mainPackage]) != versions.Upstream(own)
 	})
 }

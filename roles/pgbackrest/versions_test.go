@@ -5,24 +5,25 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/consult"
 )
 
 func TestUnhealthyBackupsAndAnUpgrade(t *testing.T) {
-	holding := func(version string) consult.Answer {
-		return consult.Answer{Host: "db1", Facts: map[string]string{"pgbackrest": version}}
+	holding := func(version string) queries.Listing {
+		return queries.Listing{Host: "db1", Value: map[string]string{"pgbackrest": version}}
 	}
 	for name, x := range map[string]struct {
-		peer    consult.Answer
+		peer    queries.Listing
 		refused bool
 	}{
 		"the same version":     {holding("2.55.1-2"), true},
-		"an unreachable host":  {consult.Answer{Host: "db1", Unknown: "no route"}, true},
-		"a new host elsewhere": {consult.Answer{Host: "lb1"}, true},
+		"an unreachable host":  {queries.Listing{Host: "db1", Unknown: "no route"}, true},
+		"a new host elsewhere": {queries.Listing{Host: "lb1"}, true},
 		"another version":      {holding("2.56.0-1"), false},
-		"a new database host":  {consult.Answer{Host: "db1"}, false},
+		"a new database host":  {queries.Listing{Host: "db1"}, false},
 	} {
 		for state, info := range map[string]string{"overdue": overdue(), "no backup": nothing, "unreadable": noAnswer()} {
 			c, h := newInventory(t, password), newMachine()
@@ -31,9 +32,9 @@ func TestUnhealthyBackupsAndAnUpgrade(t *testing.T) {
 				"systemd-analyze", "calendar")
 			h.Say(info, "pgbackrest", "info")
 			target, steps := c.Target(t, "backup1", "pgbackrest", h, false)
-			target.Controller = func(context.Context, consult.Request) ([]consult.Answer, error) {
-				return []consult.Answer{x.peer}, nil
-			}
+			target.Controller = consult.Fake(func(context.Context, consult.Request) ([]queries.Listing, error) {
+				return []queries.Listing{x.peer}, nil
+			})
 			err := c.Action(t, "backup1", "pgbackrest", "ready").Do(t.Context(), target)
 			if runner.IsRefused(err) != x.refused || !x.refused && (err != nil || len(steps.Warnings()) != 1) {
 				t.Errorf("%s, %s: %v, warnings %q", name, state, err, steps.Warnings())

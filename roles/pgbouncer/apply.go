@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/pg/pgusers"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/internal/status/audit"
 	"github.com/pgrun/pgrun/modules"
@@ -137,9 +137,9 @@ func (r *Role) Actions() []runner.Action {
 		runner.Action{Name: "recycle", Do: r.recycleConnections, Takes: []runner.Variable{{
 			Name: "disconnect", Form: "true", What: "true, to close the clients' connections too", Valid: validateTrue,
 		}}},
-		runner.Action{Name: consult.Limits, Show: r.showLimits}, r.startableAction(),
-		runner.Action{Name: consult.Holders, Show: r.showHolders},
-		runner.Action{Name: consult.PooledClients, Show: r.showPooledClients},
+		runner.Answering(queries.Limits, r.showLimits), r.startableAction(),
+		runner.Answering(queries.Holders, r.showHolders),
+		runner.Answering(queries.PooledClients, r.showPooledClients),
 		// Installs the psql of the configured major version, which pgrun needs to pause clients.
 		runner.Action{Name: "major-client", Wanted: pooling.IsOnBalancer,
 			Do: func(ctx context.Context, t *runner.Target) error {

@@ -4,8 +4,9 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/runner/roletest"
 )
 
 func TestClientsAreCountedByDatabaseAndRole(t *testing.T) {
@@ -14,18 +15,17 @@ func TestClientsAreCountedByDatabaseAndRole(t *testing.T) {
 		"name,database\nshop_ldap,shop\n", psql)
 	wantFacts := func(want string) {
 		t.Helper()
-		action := c.Action(t, "lb1", "pgbouncer", consult.PooledClients)
-		status, err := action.Show(t.Context(), c.Observer(t, "lb1", "pgbouncer", h))
+		counts, err := roletest.Answer(t, c, "pgbouncer", queries.PooledClients, c.Observer(t, "lb1", "pgbouncer", h))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := fmt.Sprint(status.Facts); got != want {
+		if got := fmt.Sprint(counts); got != want {
 			t.Errorf("%s, want %s", got, want)
 		}
 	}
-	wantFacts("[]") // it does not run
+	wantFacts("map[]") // it does not run
 	if err := modules.MakeMissingDir(t.Context(), h, "/run/pgbouncer"); err != nil {
 		t.Fatal(err)
 	}
-	wantFacts("[{database shop 4} {role app 3} {role bob 1}]")
+	wantFacts("map[database shop:4 role app:3 role bob:1]")
 }

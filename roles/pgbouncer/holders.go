@@ -9,24 +9,23 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/runner"
 )
 
-// showHolders is the action consult.Holders.
-func (r *Role) showHolders(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
+// showHolders is the action queries.Holders.
+func (r *Role) showHolders(ctx context.Context, o *runner.Observer) (answer []queries.Holder, _ error) {
 	clients, err := r.listClients(ctx, o)
 	if err != nil {
-		return status, err
+		return answer, err
 	}
 	holders := holderCounts{}
 	holders.addClients(clients)
-	status.Add(consult.Holders, consult.EncodeHolders(slices.Collect(maps.Values(holders))))
-	return status, nil
+	return queries.KeepLargest(slices.Collect(maps.Values(holders))), nil
 }
 
 // holderCounts has each holder with its counts, by the holder without them.
-type holderCounts map[consult.Holder]consult.Holder
+type holderCounts map[queries.Holder]queries.Holder
 
 // client is a row of SHOW CLIENTS, by column.
 type client map[string]string
@@ -67,7 +66,7 @@ func parseClients(table []byte) (clients []client) {
 func (counts holderCounts) addClients(clients []client) {
 	for _, client := range clients {
 		application, _, _ := strings.Cut(client["application_name"], " - ") // see application_name_add_host
-		key := consult.Holder{Address: client["addr"], Role: client["user"], Application: application, IsPooled: true}
+		key := queries.Holder{Address: client["addr"], Role: client["user"], Application: application, IsPooled: true}
 		h := key
 		h.Count, h.Idle = counts[key].Count+1, counts[key].Idle
 		if client["link"] == "" && client["state"] != "waiting" {

@@ -6,11 +6,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/hostcmd/pooler"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/program"
+	"github.com/pgrun/pgrun/runner/consult"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
@@ -120,9 +121,9 @@ func TestAPoolerKeepsItsConnectionsToAFullServer(t *testing.T) {
 	for full, keeps := range map[string]bool{"db1": true, "db2": false} {
 		c, p := newInventory("", ""), newPooling()
 		target, steps := c.Target(t, "db1", "pgbouncer", p.Host, false)
-		target.Controller = func(context.Context, consult.Request) ([]consult.Answer, error) {
-			return []consult.Answer{{Host: full, Facts: map[string]string{"member": "full"}}}, nil
-		}
+		target.Controller = consult.Fake(func(context.Context, consult.Request) ([]queries.Listing, error) {
+			return []queries.Listing{{Host: full, Value: map[string]string{"member": "full"}}}, nil
+		})
 		if err := c.Action(t, "db1", "pgbouncer", "reconnect").Do(t.Context(), target); err != nil {
 			t.Fatal(err)
 		}

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/pooling"
@@ -167,26 +167,26 @@ func (r *Role) findClientLimit(ctx context.Context, o *runner.Observer) []runner
 	return nil
 }
 
-// showLimits is the action consult.Limits. Clients that pile up for lack of a server are not the application's doing.
-func (r *Role) showLimits(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
+// showLimits is the action queries.Limits. Clients that pile up for lack of a server are not the application's doing.
+func (r *Role) showLimits(ctx context.Context, o *runner.Observer) (answer queries.Reached, _ error) {
 	if slices.ContainsFunc(r.findQueues(ctx, o), func(f runner.Finding) bool { return f.Code == fault.PoolerNoServer }) {
-		return status, nil
+		return answer, nil
 	}
-	kind := consult.MemberLimit
+	kind := queries.MemberLimit
 	if pooling.IsOnBalancer(o.View) {
-		kind = consult.PoolerLimit
+		kind = queries.PoolerLimit
 	}
 	for _, f := range r.findClientLimit(ctx, o) {
-		status.Add(string(kind), f.What.String())
+		answer = queries.Reached{kind: f.What.String()}
 	}
-	return status, nil
+	return answer, nil
 }
 
 // findServerLimit returns the limit that keeps this pooler from opening server connections, or "".
 func findServerLimit(ctx context.Context, o *runner.Observer) string {
-	for _, l := range o.Controller.ListLimits(ctx) {
-		if l.Kind == consult.BalancerLimit && l.Host == o.Host.Name ||
-			l.Kind == consult.MemberLimit && l.Host == findServer(ctx, o).Name {
+	for _, l := range queries.ListLimits(ctx, o.Controller) {
+		if l.Kind == queries.BalancerLimit && l.Host == o.Host.Name ||
+			l.Kind == queries.MemberLimit && l.Host == findServer(ctx, o).Name {
 			return l.String()
 		}
 	}

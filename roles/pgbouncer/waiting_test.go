@@ -5,10 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/roletest"
 )
 
 func TestStatusOfWaitingClients(t *testing.T) {
@@ -68,9 +69,9 @@ func TestOnlyTheApplicationsClientsCountAsItsLimit(t *testing.T) {
 		}
 		h.Say("database,user,cl_active,cl_waiting,sv_active,maxwait\nshop,app,"+pools+"\n", psql)
 		h.Serve("GET", "*", 200, `{"state":"running","role":"primary"}`)
-		got, err := c.Action(t, "lb1", "pgbouncer", consult.Limits).Show(t.Context(), c.Observer(t, "lb1", "pgbouncer", h))
-		if len(got.Facts) != want || want > 0 && got.Facts[0].Name != string(consult.PoolerLimit) {
-			t.Errorf("%s: %+v, %v", pools, got.Facts, err)
+		got, err := roletest.Answer(t, c, "pgbouncer", queries.Limits, c.Observer(t, "lb1", "pgbouncer", h))
+		if len(got) != want || want > 0 && got[queries.PoolerLimit] == "" {
+			t.Errorf("%s: %+v, %v", pools, got, err)
 		}
 	}
 }

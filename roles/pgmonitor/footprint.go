@@ -27,7 +27,7 @@ func (r *Role) Footprints(_ context.Context, o *runner.Observer, _ runner.Claims
 	if !isMonitorHost(o.View) {
 		return list, nil
 	}
-	if len(o.Related(runner.IsWatched)) > 0 || o.Watch.Unread != "" {
+	if len(o.Watch.Clusters) > 0 || o.Watch.Unread != "" {
 		return append(list, runner.Footprint{
 			Kept: []string{pki.AuthorityPath}, // Prometheus does not start without it
 			Note: "keeps Prometheus and Alertmanager, which watch other clusters",

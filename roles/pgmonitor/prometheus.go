@@ -91,7 +91,7 @@ func (r *Role) prometheusConfig(v *runner.View) modules.Module {
 		"ScrapeInterval": r.ScrapeInterval, "EvaluationInterval": r.EvaluationInterval, "Alerts": alertsPath,
 		"Rules": rulesDir, "Cluster": v.Cluster, "Host": v.Host.Name,
 		"Alertmanager": r.AlertmanagerPort, "Prometheus": r.PrometheusPort, "Scraper": scrapeUser, "Password": passwordPath,
-		"Jobs": scrapeJobs(v), "Several": len(v.Related(runner.IsWatched)) > 0,
+		"Jobs": scrapeJobs(v), "Several": len(v.Watch.Clusters) > 0,
 	}
 	return modules.Template{
 		Path: prometheusPath, Text: prometheusText, Data: data, Attributes: modules.Root(0o644),
@@ -249,17 +249,17 @@ func caFileOf(cluster string) string { return othersDir + "/" + cluster + ".crt"
 
 // watchedClusters returns the clusters that a monitor host watches, its own first.
 func watchedClusters(v *runner.View) []runner.Watched {
-	return append([]runner.Watched{{Name: v.Cluster, Hosts: v.Peers()}}, v.Related(runner.IsWatched)...)
+	return append([]runner.Watched{{Name: v.Cluster, Hosts: v.Peers()}}, v.Watch.Clusters...)
 }
 
 // writeOtherCAs writes the CA files of other clusters. During a CA rotation Prometheus trusts both CAs, until
 // rotate-ca.yml removes the old one.
 func writeOtherCAs(ctx context.Context, t *runner.Target) error {
-	if len(t.Related(runner.IsWatched)) == 0 {
+	if len(t.Watch.Clusters) == 0 {
 		return nil
 	}
 	steps := []modules.Module{modules.Directory{Path: othersDir, Attributes: modules.Root(0o755)}}
-	for _, c := range t.Related(runner.IsWatched) {
+	for _, c := range t.Watch.Clusters {
 		before, err := t.ReadFile(ctx, caFileOf(c.Name), 0)
 		switch {
 		case err != nil && !errors.Is(err, fs.ErrNotExist):
@@ -282,13 +282,13 @@ func caFileStep(cluster, certificates string) modules.Module {
 func isRotating(c runner.Watched) bool { return c.InRun && c.Next != "" }
 
 func watchesRotation(v *runner.View) bool {
-	return slices.ContainsFunc(v.Related(runner.IsWatched), isRotating)
+	return slices.ContainsFunc(v.Watch.Clusters, isRotating)
 }
 
 // dropOldCAs removes the CAs that this run has replaced.
 func dropOldCAs(ctx context.Context, t *runner.Target) error {
 	var steps []modules.Module
-	for _, c := range t.Related(runner.IsWatched) {
+	for _, c := range t.Watch.Clusters {
 		if isRotating(c) {
 			steps = append(steps, caFileStep(c.Name, c.Next))
 		}

@@ -210,7 +210,7 @@ func (r *Role) addPrometheusStatus(ctx context.Context, o *runner.Observer, stat
 
 	var others []string
 	status.OtherFindings = map[string][]runner.Finding{}
-	for _, c := range o.Related(runner.IsWatched) {
+	for _, c := range o.Watch.Clusters {
 		count, faults = countTargets(c.Name, targets[c.Name])
 		if len(targets[c.Name]) == 0 {
 			faults = describeUnscraped("Prometheus does not watch "+c.Name+" yet", advice.Run("site.yml", "-l", o.Host.Name))
@@ -271,7 +271,7 @@ func countTargets(cluster string, targets []sample) (count string, faults []runn
 // owningCluster returns the cluster under which a target or an alert is reported. The default is the monitor host's
 // cluster, since an operator's own alert may have no cluster label.
 func owningCluster(v *runner.View, labels map[string]string) string {
-	if slices.ContainsFunc(v.Related(runner.IsWatched), func(c runner.Watched) bool {
+	if slices.ContainsFunc(v.Watch.Clusters, func(c runner.Watched) bool {
 		return c.Name == labels["cluster"]
 	}) {
 		return labels["cluster"]

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -31,13 +31,14 @@ func (r *Role) checkTrust(ctx context.Context, t *runner.Target) error {
 // isRejectedByEtcd reports whether most etcd members do not trust the inventory's CA. By its own files, a host cannot
 // tell whether the inventory or the host has missed a rotation.
 func isRejectedByEtcd(ctx context.Context, o *runner.Observer) bool {
-	answers, _ := o.Controller.Hosts(ctx, consult.TrustsCA) // with --local, each member refuses by itself
+	answers, _ := queries.TrustsCA.Ask(ctx, o.Controller) // with --local, each member refuses by itself
 	balance := 0
 	for _, a := range answers {
-		switch a.Facts[consult.TrustsCA] {
-		case "true":
+		switch {
+		case a.Value == nil:
+		case *a.Value:
 			balance++
-		case "false":
+		default:
 			balance--
 		}
 	}

@@ -1,6 +1,7 @@
 package pki_test
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/pem"
@@ -8,19 +9,19 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/consult"
 )
 
 // answerVotes returns a controller to which etcd's members report whether they trust the inventory's CA.
 func answerVotes(votes string) consult.Controller {
-	var answers []consult.Answer
-	for vote := range strings.SplitSeq(votes, ",") {
-		answers = append(answers, consult.Answer{Facts: map[string]string{consult.TrustsCA: vote}})
-	}
-	return func(context.Context, consult.Request) ([]consult.Answer, error) { return answers, nil }
+	answers := lists.Join(strings.Split(votes, ","), ",", func(vote string) string {
+		return `{"value": ` + cmp.Or(vote, "null") + `}`
+	})
+	return func(context.Context, consult.Request) ([]byte, error) { return []byte("[" + answers + "]"), nil }
 }
 
 func beginFingerprint(certificate []byte) string {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/quote"
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/status/details"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/status/observe"
@@ -112,7 +112,8 @@ func (r *Role) Actions() []runner.Action {
 		{Name: "upgradable", Do: r.prepareUpgrade},
 		{Name: "status", Show: r.statusWithTimer},
 		{Name: details.Action, Show: describeDisks},
-		{Name: consult.Fitness, Wanted: func(v *runner.View) bool { return v.Host.In("postgres") }, Do: r.refuseUnfit},
+		runner.Answering(queries.Fitness, queries.Object(r.refuseUnfit)).
+			Where(func(v *runner.View) bool { return v.Host.In("postgres") }),
 	}, noteMachine)
 }
 

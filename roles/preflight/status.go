@@ -40,9 +40,9 @@ func machineFault(code fault.Code) runner.Finding {
 	return runner.Finding{Code: code, Layer: runner.LayerMachine, Kind: runner.FaultCause, Certain: true}
 }
 
-// refuseUnfit is the action consult.Fitness.
-func (r *Role) refuseUnfit(ctx context.Context, t *runner.Target) error {
-	status, err := r.readDiskStatus(ctx, t.Observer)
+// refuseUnfit answers queries.Fitness.
+func (r *Role) refuseUnfit(ctx context.Context, o *runner.Observer) error {
+	status, err := r.readDiskStatus(ctx, o)
 	for _, f := range status.Findings {
 		if (f.Stops|f.Hinders)&runner.Failover != 0 {
 			return f.Refuse()

@@ -2,13 +2,15 @@ package control
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/consult"
 )
 
 // consulted is a role whose hosts answer the questions of a gate.
@@ -19,23 +21,24 @@ func (*consulted) Validate(*runner.View) {}
 func (*consulted) Apply(context.Context, *runner.Target) error { return nil }
 
 func (*consulted) Actions() []runner.Action {
+	say := func(words string) func(context.Context, *runner.Observer) (queries.ByName, error) {
+		return func(_ context.Context, o *runner.Observer) (queries.ByName, error) {
+			return queries.ByName{"db1": words + o.Host.Name}, nil
+		}
+	}
 	return []runner.Action{
-		{Name: consult.Routes, Show: func(_ context.Context, o *runner.Observer) (status runner.Status, _ error) {
-			status.Add("db1", "seen by "+o.Host.Name)
-			return status, nil
-		}},
-		{Name: consult.Versions, Show: func(_ context.Context, o *runner.Observer) (status runner.Status, _ error) {
-			status.Add("db1", "held by "+o.Host.Name)
-			return status, nil
-		}},
-		{Name: runner.ActionIdle, Do: func(context.Context, *runner.Target) error { return runner.Refusing("it is busy") }},
+		runner.Answering(queries.Routes, say("seen by ")), runner.Answering(queries.Versions, say("held by ")),
+		runner.Answering("failing", func(context.Context, *runner.Observer) (queries.ByName, error) {
+			return nil, errors.New("it is busy")
+		}),
+		{Name: "private", Show: runner.Answering("private", say("leaked by ")).Show},
 	}
 }
 
 // consulter is a role whose early gate consults the other hosts.
 type consulter struct {
 	lab    func() *lab
-	action string
+	action consult.Query[queries.ByName]
 }
 
 func (*consulter) Validate(*runner.View) {}
@@ -46,9 +49,9 @@ func (c *consulter) Actions() []runner.Action {
 	return []runner.Action{{
 		Name: "roll", OneByOne: true, Do: func(context.Context, *runner.Target) error { return nil },
 		Early: func(ctx context.Context, o *runner.Observer) error {
-			answers, err := o.Controller.Hosts(ctx, c.action)
+			answers, err := c.action.Ask(ctx, o.Controller)
 			for _, a := range answers {
-				c.lab().note(a.Host + ": " + a.Facts["db1"] + a.Refusal + a.Unknown)
+				c.lab().note(a.Host + ": " + a.Value["db1"] + a.Unknown)
 			}
 			return err
 		},
@@ -57,16 +60,19 @@ func (c *consulter) Actions() []runner.Action {
 
 func TestGatesConsultHostsOutsideTheRun(t *testing.T) {
 	const both = "lb1: seen by lb1, lb2: seen by lb2"
-	for name, c := range map[string]struct{ action, hosts, limit, down, want string }{
-		"no play has them": {action: consult.Routes, hosts: "db1", want: both},
-		"--limit":          {action: consult.Routes, hosts: "all", limit: "db1", want: both},
-		"it is asked too":  {action: consult.Routes, hosts: "lb1", want: both},
-		"one is down": {action: consult.Routes, hosts: "db1", down: "lb2",
+	for name, c := range map[string]struct {
+		action                   consult.Query[queries.ByName]
+		hosts, limit, down, want string
+	}{
+		"no play has them": {action: queries.Routes, hosts: "db1", want: both},
+		"--limit":          {action: queries.Routes, hosts: "all", limit: "db1", want: both},
+		"it is asked too":  {action: queries.Routes, hosts: "lb1", want: both},
+		"one is down": {action: queries.Routes, hosts: "db1", down: "lb2",
 			want: "lb1: seen by lb1, lb2: no route to host"},
-		"versions": {action: consult.Versions, hosts: "all", limit: "db1",
+		"versions": {action: queries.Versions, hosts: "all", limit: "db1",
 			want: "lb1: held by lb1, lb2: held by lb2"},
-		"they refuse":      {action: runner.ActionIdle, hosts: "db1", want: "lb1: it is busy, lb2: it is busy"},
-		"any other action": {action: "restart", hosts: "db1"},
+		"they fail":        {action: "failing", hosts: "db1", want: "lb1: it is busy, lb2: it is busy"},
+		"any other action": {action: "private", hosts: "db1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t)
@@ -77,7 +83,7 @@ func TestGatesConsultHostsOutsideTheRun(t *testing.T) {
 			}
 			summary, problems := l.run(pooled, fmt.Sprintf("- {hosts: %s, roles: [{role: consulter, action: roll}]}\n", c.hosts),
 				func(o *Options) { o.Limit = c.limit })
-			if got := strings.Join(l.log, ", "); got != c.want || summary.OK() != (c.want != "") {
+			if got := strings.Join(l.log, ", "); got != c.want || !summary.OK() {
 				t.Errorf("got %q, want %q; %+v %s", got, c.want, summary, problems)
 			}
 		})

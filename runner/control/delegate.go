@@ -1,7 +1,6 @@
 package control
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,7 +11,6 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
@@ -148,10 +146,10 @@ type assistants struct {
 	mu       sync.Mutex
 	holding  map[string]*link // by host, from the pause of its pooler until the end of that pause
 	lost     map[string]error // by host; another attempt would only time out again
-	versions sync.Map         // the response to consult.Versions, by cluster
+	versions sync.Map         // the response to queries.Versions, by cluster
 }
 
-// openAssistant starts a worker for the actions of one role. Its events are dropped. Only consult.SourceSlots has
+// openAssistant starts a worker for the actions of one role. Its events are dropped. Only queries.SourceSlots has
 // given values; its worker also gets its own host's secrets, and may consult its own cluster.
 func (r *run) openAssistant(ctx context.Context, host, role string, given map[string]string) (*link, error) {
 	p, err := r.planAssistant(ctx, host, role, given)
@@ -162,7 +160,7 @@ func (r *run) openAssistant(ctx context.Context, host, role string, given map[st
 	setup.Shows, setup.Check, setup.TasksOnly, setup.Unlocked, setup.LeftOut = false, false, true, true, nil
 	may := responders{}
 	if given != nil {
-		may[consult.Kind] = r.consultResponder(host)
+		may[wire.AskConsult] = r.consultResponder(host)
 	}
 	l, err := r.startWorker(ctx, p.connections[host], may, peers, setup, rootAlways)
 	if err != nil {
@@ -206,108 +204,4 @@ func (r *run) closeAssistants() {
 	clear(r.assistants.holding)
 	r.assistants.mu.Unlock()
 	r.forEach(left, (*link).shutdown)
-}
-
-// maxConsultations is how often a worker may consult other hosts. A gate that waits does so once a second.
-const maxConsultations = 2000
-
-// consultResponder answers the requests of package consult.
-func (r *run) consultResponder(from string) responder {
-	asked := 0
-	return func(body []byte) (response, error) {
-		var request consult.Request
-		if err := json.Unmarshal(body, &request); err != nil {
-			return nil, protocolError("a malformed request to consult other hosts")
-		}
-		action := request.Action
-		known := []string{
-			consult.Routes, consult.Peers, consult.NoPrimary, consult.Versions, consult.Files, consult.Backups,
-			consult.Fitness, consult.BackupGauge, consult.Progress, consult.Limits, runner.ActionIdle,
-			consult.PooledClients, consult.TrustsCA, consult.Lockouts, consult.Holders, consult.MemberData,
-		}
-		if request.Slots == nil && !slices.Contains(known, action) {
-			return nil, protocolError("a request to run %.20q on other hosts", action)
-		}
-		// Gauges are read for as long as work lasts.
-		if request.Slots != nil || action != consult.Progress && action != consult.BackupGauge {
-			asked++
-		}
-		if asked > maxConsultations {
-			return nil, protocolError("more than %d requests to consult other hosts", maxConsultations)
-		}
-		if request.Slots != nil {
-			return r.handleSlotRequest(from, *request.Slots)
-		}
-		if r.options.Local {
-			return respondNoOtherHost, nil
-		}
-		if action == consult.Versions {
-			return r.versionsResponse(from), nil
-		}
-		hosts := append(runner.Names(r.plan.Peers(r.plan.Cluster(from))), r.plan.listGuests(from)...)
-		return func() ([]byte, error) { return json.Marshal(r.consultHosts(hosts, action)) }, nil
-	}
-}
-
-// consultHosts runs an action in parallel on those of the hosts where it is wanted.
-func (r *run) consultHosts(hosts []string, action string) (answers []*consult.Answer) {
-	var asks []func()
-	r.assistants.mu.Lock() // the views of a cluster share their memo
-	for _, host := range hosts {
-		m := r.plan.fleet.byName[host]
-		for _, entry := range r.options.Registry {
-			role := r.plan.fleet.extendedRole(m, entry.Name)
-			if _, has := runner.ActionOf(role, action); !has || !entry.On(m.peer) ||
-				!r.plan.isInKnownGroup(host) ||
-				!runner.WantsAction(role, action, r.plan.fleet.roleView(m, entry.Name)) {
-				continue
-			}
-			answer := &consult.Answer{Host: host, Facts: map[string]string{}}
-			answers = append(answers, answer)
-			asks = append(asks, func() { r.consultHost(wire.Action{Role: entry.Name, Name: action}, answer) })
-		}
-	}
-	r.assistants.mu.Unlock()
-	var group sync.WaitGroup
-	for _, ask := range asks {
-		group.Go(ask)
-	}
-	group.Wait()
-	return answers
-}
-
-// consultHost fills in the answer of answer.Host.
-func (r *run) consultHost(action wire.Action, answer *consult.Answer) {
-	ctx, cancel := context.WithTimeoutCause(context.Background(), runner.HoldLimit, errHoldTimeout)
-	defer cancel()
-	l, err := r.openAssistant(ctx, answer.Host, action.Role, nil)
-	if err != nil {
-		answer.Unknown = err.Error()
-		return
-	}
-	collect := reporter(func(_, _ string, e runner.Event) {
-		switch {
-		case e.Event != runner.EventStatus:
-		case e.State == runner.Failed:
-			answer.Unknown = e.Why
-		default:
-			answer.Facts[e.Step] = e.Why
-		}
-	})
-	l.lentTo.Store(&collect)
-	callAssistant(ctx, l, action, answer)
-}
-
-// callAssistant runs an action, ends the worker, and adds a failure to the answer.
-func callAssistant(ctx context.Context, l *link, action wire.Action, answer *consult.Answer) {
-	err := extractFailure(l.call(ctx, wire.Request{Turn: &action}))
-	l.shutdown()
-	<-l.lost // no event follows
-	var reported *workerFailure
-	switch {
-	case errors.As(err, &reported) && reported.failure.Kind == advice.KindRefused:
-		answer.Refusal = err.Error()
-	case err != nil:
-		answer.Unknown = cmp.Or(context.Cause(ctx), err).Error()
-	}
 }

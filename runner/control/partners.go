@@ -23,7 +23,7 @@ import (
 func (f *fleet) setPartners() {
 	// This runs twice: before the roles' Publish and Claims methods, which need the other cluster's addresses, and after
 	// them, to add their results to the description.
-	described := map[string]*runner.Related{}
+	described := map[string]*runner.Watched{}
 	for _, cluster := range f.partners {
 		side := f.outlineCluster(cluster)
 		for i, p := range side.Hosts {

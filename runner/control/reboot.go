@@ -10,7 +10,6 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/playbooks"
@@ -181,7 +180,7 @@ func (r *run) runRebootStep(ctx context.Context, l *link, play playbooks.Play, t
 		r.refuseForMissing(l, play, playPart{action: &turn}, missing)
 		return &workerFailure{&runner.Failure{Problem: advice.Problem{Kind: advice.KindRefused}}}
 	}
-	for _, action := range []string{consult.AwaitIdle, runner.ActionIdle} {
+	for _, action := range []string{runner.ActionAwaitIdle, runner.ActionIdle} {
 		if err := r.runPhase(ctx, play, affected, action); err != nil {
 			return err
 		}

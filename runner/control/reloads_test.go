@@ -6,35 +6,32 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
+	"github.com/pgrun/pgrun/runner/consult"
 )
 
 func joinReloads(q *reloadQueue, cluster, host string) (*link, consult.Controller) {
 	l := &link{host: host, closed: make(chan struct{})}
 	take := q.newResponder(l, cluster, nil)
-	return l, func(_ context.Context, request consult.Request) (answers []consult.Answer, err error) {
+	return l, func(_ context.Context, request consult.Request) ([]byte, error) {
 		body, _ := json.Marshal(request)
 		respond, err := take(body)
 		if err != nil {
 			return nil, err
 		}
-		if body, err = respond(); err != nil {
-			return nil, err
-		}
-		err = json.Unmarshal(body, &answers)
-		return answers, err
+		return respond()
 	}
 }
 
 func TestHostsWaitForTheFirstReload(t *testing.T) {
-	for end, want := range map[consult.ReloadState]consult.ReloadState{
-		consult.ReloadAccepted: consult.ReloadAccepted, consult.ReloadRejected: consult.ReloadRejected,
-		consult.ReloadAbandoned: consult.ReloadWanted, "dies": consult.ReloadWanted,
+	for end, want := range map[queries.ReloadState]queries.ReloadState{
+		queries.ReloadAccepted: queries.ReloadAccepted, queries.ReloadRejected: queries.ReloadRejected,
+		queries.ReloadAbandoned: queries.ReloadWanted, "dies": queries.ReloadWanted,
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var q reloadQueue
-			await := func(c consult.Controller, service string) consult.ReloadState {
-				state, _, err := c.AwaitReload(t.Context(), service)
+			await := func(c consult.Controller, service string) queries.ReloadState {
+				state, _, err := queries.AwaitReload(t.Context(), c, service)
 				if err != nil {
 					t.Error(err)
 				}
@@ -46,8 +43,8 @@ func TestHostsWaitForTheFirstReload(t *testing.T) {
 			await(first, "HAProxy")
 			await(foreign, "HAProxy") // neither of these waits
 			await(second, "keepalived")
-			second.ReportReload(t.Context(), "HAProxy", consult.ReloadAccepted) // it is not the first
-			got := make(chan consult.ReloadState, 1)
+			queries.ReportReload(t.Context(), second, "HAProxy", queries.ReloadAccepted) // it is not the first
+			got := make(chan queries.ReloadState, 1)
 			go func() { got <- await(second, "HAProxy") }()
 			if synctest.Wait(); len(got) > 0 {
 				t.Fatal("the second host did not wait")
@@ -55,7 +52,7 @@ func TestHostsWaitForTheFirstReload(t *testing.T) {
 			if end == "dies" {
 				close(l.closed)
 			} else {
-				first.ReportReload(t.Context(), "HAProxy", end)
+				queries.ReportReload(t.Context(), first, "HAProxy", end)
 			}
 			if state := <-got; state != want {
 				t.Errorf("after %s: got %s, want %s", end, state, want)

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
@@ -331,7 +330,7 @@ func (r *run) openLink(ctx context.Context, host string) (*link, error) {
 	}
 	may := responders{wire.AskSign: r.plan.signers[host].handle, wire.AskReach: again.handle, wire.AskHold: poolers.handle}
 	may[wire.AskRelay], may[wire.AskEcho] = r.relayResponder(host), r.echoFile
-	may[consult.Kind] = r.consultResponder(host)
+	may[wire.AskConsult] = r.consultResponder(host)
 	r.addBundleResponders(host, may)
 	setup := r.plan.setups[host]
 	setup.WantsState = r.plan.keepsRevisions(host)
@@ -359,7 +358,7 @@ func (r *run) startWorker(
 	setup.OutageLimit = r.options.MaxOutage
 	bind := func(l *link) responders {
 		bound := r.taskResponders(l)
-		bound[consult.Kind] = r.reloads.newResponder(l, setup.Cluster, may[consult.Kind])
+		bound[wire.AskConsult] = r.reloads.newResponder(l, setup.Cluster, may[wire.AskConsult])
 		return bound
 	}
 	l := newLink(setup.Host, stream, may, bind, r.forwardEvent)

@@ -14,15 +14,17 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/spelling"
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/run/placement"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/consult"
 )
 
 // A run may read a source cluster (runner.Variable.Source). That cluster's hosts are in no play and get no worker, so
@@ -59,7 +61,7 @@ func (p *Plan) describeSource() {
 	if p.source == "" {
 		return
 	}
-	source := &runner.Related{Name: p.source, Hosts: p.fleet.clusters[p.source][""]}
+	source := &runner.Watched{Name: p.source, Hosts: p.fleet.clusters[p.source][""]}
 	for _, m := range p.fleet.members {
 		m.watch.Source = source
 	}
@@ -189,25 +191,27 @@ func joinTunnel(server, client *tunnelEnd) (closeTunnel func()) {
 	}
 }
 
-// handleSlotRequest answers a consult.SlotRequest, which is the only way in which an import reaches its source's hosts.
-func (r *run) handleSlotRequest(from string, request consult.SlotRequest) (response, error) {
+// handleSlotRequest answers a queries.SlotRequest, which is the only way in which an import reaches its source's hosts.
+func (r *run) handleSlotRequest(from string, input []byte) (response, error) {
+	var request queries.SlotRequest
+	err := json.Unmarshal(input, &request)
 	role, isImporting := r.plan.findImportingRole(from)
 	isChange := len(request.Databases) > 0
-	if !isImporting || len(request.Hosts) != len(request.Ports) || isChange && r.options.Check {
+	if err != nil || !isImporting || len(request.Hosts) != len(request.Ports) || isChange && r.options.Check {
 		return nil, protocolError("an unexpected request for slots")
 	}
 	if isChange && r.options.Local {
 		return respondNoOtherHost, nil
 	}
 	return func() ([]byte, error) {
-		var answers []*consult.Answer
+		var answers []*slotAnswer
 		var group sync.WaitGroup
 		sources := r.plan.findClustersAt(request)
 		for _, m := range r.plan.fleet.members {
 			if !sources[m.cluster] || m.cluster == r.plan.Cluster(from) || !role.On(m.peer) {
 				continue
 			}
-			answer := &consult.Answer{Host: m.host.Name, Facts: map[string]string{}}
+			answer := &slotAnswer{Host: m.host.Name}
 			if answers = append(answers, answer); isChange {
 				group.Go(func() { r.changeSlots(role.Name, request, answer) })
 			}
@@ -222,7 +226,7 @@ func (p *Plan) findImportingRole(host string) (runner.Entry, bool) {
 	m := p.fleet.byName[host]
 	for entry, hosts := range p.roleEntries() {
 		role, _ := p.options.Registry.Find(entry.Role)
-		_, keepsSlots := runner.ActionOf(role.Extended(m.roles[entry.Role]), consult.SourceSlots)
+		_, keepsSlots := runner.ActionOf(role.Extended(m.roles[entry.Role]), queries.SourceSlots)
 		if keepsSlots && strings.HasPrefix(entry.Action, "import-") && slices.Contains(hosts, host) && role.On(m.peer) {
 			return role, true
 		}
@@ -231,7 +235,7 @@ func (p *Plan) findImportingRole(host string) (runner.Entry, bool) {
 }
 
 // findClustersAt returns the clusters that have one of the request's endpoints.
-func (p *Plan) findClustersAt(request consult.SlotRequest) map[string]bool {
+func (p *Plan) findClustersAt(request queries.SlotRequest) map[string]bool {
 	clusters := map[string]bool{}
 	for _, m := range p.fleet.members {
 		for _, endpoint := range slices.Concat(m.peer.Doors(runner.DoorServer), m.peer.Doors(runner.DoorWrites)) {
@@ -246,19 +250,29 @@ func (p *Plan) findClustersAt(request consult.SlotRequest) map[string]bool {
 	return clusters
 }
 
-// changeSlots runs consult.SourceSlots on answer.Host.
-func (r *run) changeSlots(role string, request consult.SlotRequest, answer *consult.Answer) {
+// changeSlots runs queries.SourceSlots on answer.Host.
+func (r *run) changeSlots(role string, request queries.SlotRequest, answer *slotAnswer) {
 	given, _ := json.Marshal(request) // strings always have an encoding
-	l, err := r.openAssistant(r.connecting, answer.Host, role, map[string]string{consult.SourceSlots: string(given)})
+	l, err := r.openAssistant(r.connecting, answer.Host, role, map[string]string{queries.SourceSlots: string(given)})
 	if err != nil {
 		answer.Unknown = err.Error()
 		return
 	}
+	answer.Value.States = queries.ByName{}
 	collect := reporter(func(_, _ string, e runner.Event) {
 		if e.Event == runner.EventStep {
-			answer.Facts[e.Step] = string(e.State)
+			answer.Value.States[e.Step] = string(e.State)
 		}
 	})
 	l.lentTo.Store(&collect)
-	callAssistant(r.connecting, l, wire.Action{Role: role, Name: consult.SourceSlots}, answer)
+	if err = callAssistant(r.connecting, l, wire.Action{Role: role, Name: queries.SourceSlots}); err == nil {
+		return
+	}
+	if failure := failureOf(err); failure.Kind == advice.KindRefused {
+		answer.Value.Refusal = &failure.Problem
+	} else {
+		answer.Unknown = err.Error()
+	}
 }
+
+type slotAnswer = consult.Answer[queries.SlotOutcome]

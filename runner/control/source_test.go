@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -17,7 +17,7 @@ import (
 type slotted struct {
 	Password config.Secret `yaml:"password"`
 	lab      func() *lab
-	request  consult.SlotRequest
+	request  queries.SlotRequest
 }
 
 func (*slotted) Validate(*runner.View) {}
@@ -30,23 +30,23 @@ func (*slotted) Claims(v *runner.View) runner.Claims {
 
 func (s *slotted) Actions() []runner.Action {
 	request := func(ctx context.Context, t *runner.Target) error {
-		answers, err := t.Controller.Send(ctx, consult.Request{Slots: &s.request})
+		answers, err := s.request.Send(ctx, t.Controller)
 		for _, a := range answers {
-			s.lab().note(a.Host + ":" + a.Facts["slots"] + a.Unknown)
+			s.lab().note(a.Host + ":" + a.Value.States["slots"] + a.Unknown)
 		}
 		return err
 	}
 	keep := func(ctx context.Context, t *runner.Target) error {
-		if s.Password.Reveal() != "of the source" || !strings.Contains(t.Given[consult.SourceSlots], "shop") {
+		if s.Password.Reveal() != "of the source" || !strings.Contains(t.Given[queries.SourceSlots], "shop") {
 			return errors.New("lacks its password or the request")
 		}
 		return t.Ensure(ctx, modules.Always("slots", modules.Change{Apply: func(ctx context.Context, _ modules.Host) error {
-			_, err := t.Controller.Hosts(ctx, consult.Progress)
+			_, err := queries.Progress.Ask(ctx, t.Controller)
 			return err
 		}}))
 	}
 	return []runner.Action{
-		{Name: "import-copy", Do: request}, {Name: "other", Do: request}, {Name: consult.SourceSlots, Do: keep},
+		{Name: "import-copy", Do: request}, {Name: "other", Do: request}, {Name: queries.SourceSlots, Do: keep},
 	}
 }
 
@@ -73,7 +73,7 @@ all:
 		"no import":       {host: "old1", databases: "shop", action: "other", fails: true},
 	} {
 		l := newLab(t)
-		request := consult.SlotRequest{
+		request := queries.SlotRequest{
 			Hosts: []string{c.host}, Ports: []string{cmp.Or(c.port, "5432")}, Databases: strings.Fields(c.databases),
 		}
 		l.down, l.more = []string{c.down}, runner.Registry{

@@ -12,8 +12,8 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/packages/versions"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
@@ -200,7 +200,7 @@ func (r *run) refuseMismatch(host string, play playbooks.Play, p playPart, diffe
 	})
 }
 
-// versionsResponse answers consult.Versions. All hosts of a cluster get the same answers, so that a host which has
+// versionsResponse answers queries.Versions. All hosts of a cluster get the same answers, so that a host which has
 // installed its packages meanwhile is no model for the others.
 func (r *run) versionsResponse(from string) response {
 	cached, _ := r.assistants.versions.LoadOrStore(r.plan.Cluster(from), response(sync.OnceValues(func() ([]byte, error) {
@@ -212,13 +212,17 @@ func (r *run) versionsResponse(from string) response {
 
 // collectVersions queries the machines of a host's cluster, and those of the run's source. A standby cluster that has
 // no packages yet follows its partner.
-func (r *run) collectVersions(m *member) []*consult.Answer {
-	ask := func(peers []runner.Peer) []*consult.Answer {
+func (r *run) collectVersions(m *member) []*rawAnswer {
+	ask := func(peers []runner.Peer) []*rawAnswer {
 		machines := lists.Map(peers, func(p runner.Peer) string { return cmp.Or(p.GuestOf, p.Name) })
-		return r.consultHosts(machines, consult.Versions)
+		return r.consultHosts(machines, string(queries.Versions))
+	}
+	holdsAny := func(a *rawAnswer) bool {
+		var held queries.ByName
+		return json.Unmarshal(a.Value, &held) == nil && len(held) > 0
 	}
 	answers, model := ask(r.plan.Peers(m.cluster)), m.watch.Source
-	if model == nil && !slices.ContainsFunc(answers, func(a *consult.Answer) bool { return len(a.Facts) > 0 }) {
+	if model == nil && !slices.ContainsFunc(answers, holdsAny) {
 		model = m.watch.Partner
 	}
 	if model == nil {

@@ -5,6 +5,7 @@ package roletest
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -12,9 +13,9 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/consult"
 )
 
 // Cluster is the inventory of a test.
@@ -94,7 +95,7 @@ func (c Cluster) Observer(t testing.TB, host, role string, r modules.Reader) *ru
 		View: view, Reader: r, Facts: facts, Given: c.Given, Tagged: c.Tagged,
 		LeftOut: slices.Concat(c.LeftOut, c.Failed), Failed: c.Failed,
 		Completes: c.Completes, NoRestart: c.NoRestart, Unattended: c.Unattended,
-		Controller: func(context.Context, consult.Request) ([]consult.Answer, error) { return nil, nil }, // no other host
+		Controller: func(context.Context, consult.Request) ([]byte, error) { return []byte("[]"), nil }, // no other host
 		Footprints: func(ctx context.Context) ([]runner.Footprint, error) {
 			observer := func(role string) *runner.Observer { return c.Observer(t, host, role, r) }
 			return c.Registry.Footprints(ctx, c.decodeSections(t, c.findHost(t, host)), observer)
@@ -173,6 +174,16 @@ func (c Cluster) extendedRole(t testing.TB, host, role string) runner.Role {
 	t.Helper()
 	entry, _ := c.Registry.Find(role) // Role reports a missing one
 	return entry.Extended(c.Role(t, host, role))
+}
+
+// Answer returns what a host's role answers to a query.
+func Answer[T any](t testing.TB, c Cluster, role string, q consult.Query[T], o *runner.Observer) (value T, _ error) {
+	t.Helper()
+	status, err := c.Action(t, o.Host.Name, role, string(q)).Show(t.Context(), o)
+	if err := json.Unmarshal(status.Records[0].Data, &value); err != nil {
+		t.Fatalf("the answer to %s: %v", q, err)
+	}
+	return value, err
 }
 
 func (c Cluster) clusterName() string {

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/consult"
 )
 
 // answers hands each of the controller's answers to the request that waits for it.
@@ -93,16 +93,12 @@ func (s *session) requestHold(ctx context.Context, action string) error {
 }
 
 // requestConsultation is the worker's consult.Controller.
-func (s *session) requestConsultation(ctx context.Context, r consult.Request) (answers []consult.Answer, err error) {
+func (s *session) requestConsultation(ctx context.Context, r consult.Request) ([]byte, error) {
 	body, err := json.Marshal(r)
 	if err != nil {
 		return nil, err
 	}
-	if body, err = s.askController(ctx, consult.Kind, body, errNoOtherHost); err != nil {
-		return nil, err
-	}
-	err = json.Unmarshal(body, &answers)
-	return answers, err
+	return s.askController(ctx, wire.AskConsult, body, errNoOtherHost)
 }
 
 // newBundleClient returns the access to the host's bundle of packages, or nil if it has none.

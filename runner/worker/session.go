@@ -14,16 +14,17 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/tasks/run"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/change/revision"
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/guard/traits"
 	"github.com/pgrun/pgrun/internal/host/checkmode"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/internal/pg/walindex"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/run/engine"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/consult"
 )
 
 // session is a worker's state during one run.
@@ -92,7 +93,7 @@ func (s *session) close() {
 }
 
 func (s *session) handleRequest(ctx context.Context, r wire.Request) {
-	ctx = consult.WithController(runner.WithBegan(ctx, s.began), s.controller)
+	ctx = queries.WithController(runner.WithBegan(ctx, s.began), s.controller)
 	s.setParked(r.Parked)
 	s.partner, s.failed = r.Partner, r.Failed
 	if r.Tasks {

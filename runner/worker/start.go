@@ -4,14 +4,13 @@ import (
 	"context"
 	"slices"
 
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/runner"
 )
 
-// findStartCheck returns a role's action consult.Startable, or the zero value if it has none for this host.
+// findStartCheck returns a role's action runner.ActionStartable, or the zero value if it has none for this host.
 func findStartCheck(role runner.Role, v *runner.View) runner.Action {
-	check, has := runner.ActionOf(role, consult.Startable)
-	if !has || !runner.WantsAction(role, consult.Startable, v) {
+	check, has := runner.ActionOf(role, runner.ActionStartable)
+	if !has || !runner.WantsAction(role, runner.ActionStartable, v) {
 		return runner.Action{}
 	}
 	return check

@@ -184,5 +184,5 @@ func (r Renderer) limit(c command, host string) command {
 }
 
 func sharesMachine(p runner.Peer) bool {
-	return p.Guest() || slices.ContainsFunc(p.Claims, func(c runner.Claims) bool { return c.Guest != "" })
+	return p.Guest() || p.HasGuests()
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/change/secretuse"
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/roles"
 	"github.com/pgrun/pgrun/runner"
@@ -146,7 +146,7 @@ func (a analysis) listActions(entry runner.Entry, steps []runner.Step) (names []
 	actor, _ := entry.Extended(entry.New()).(runner.Actor)
 	for _, action := range actor.Actions() {
 		step := runner.Step{Role: entry.Name, Action: action.Name}
-		isImplied := takesPart && !slices.Contains(inAnyPlaybook, step) && action.Name != consult.SourceSlots
+		isImplied := takesPart && !slices.Contains(inAnyPlaybook, step) && action.Name != queries.SourceSlots
 		if isImplied || slices.Contains(steps, step) ||
 			slices.Contains([]string{runner.ActionHold, runner.ActionRelease, runner.ActionIdle}, action.Name) {
 			names = append(names, action.Name)

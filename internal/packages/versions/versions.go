@@ -11,28 +11,29 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/runner/consult"
 )
 
-// Peers are the answers to consult.Versions.
-type Peers []consult.Answer
+// Peers are the answers to queries.Versions.
+type Peers []queries.Listing
 
 // ReadPeers returns what the hosts had on hold when the first of them asked. With --local there are none.
 func ReadPeers(ctx context.Context, c consult.Controller) Peers {
-	answers, _ := c.Hosts(ctx, consult.Versions) // it fails only with --local, or outside a run
+	answers, _ := queries.Versions.Ask(ctx, c) // it fails only with --local, or outside a run
 	return answers
 }
 
 // Own returns the hosts of this host's cluster.
 func (p Peers) Own() Peers {
-	return slices.DeleteFunc(slices.Clone(p), func(a consult.Answer) bool { return a.Foreign })
+	return slices.DeleteFunc(slices.Clone(p), func(a queries.Listing) bool { return a.Foreign })
 }
 
 // Holding returns the hosts that have one of the packages.
 func (p Peers) Holding(names ...string) Peers {
-	return slices.DeleteFunc(slices.Clone(p), func(a consult.Answer) bool { return countHeld(a, names) == 0 })
+	return slices.DeleteFunc(slices.Clone(p), func(a queries.Listing) bool { return countHeld(a, names) == 0 })
 }
 
 // Models returns the hosts whose version of a package counts: those of another cluster only if no own host has it.
@@ -45,14 +46,14 @@ func (p Peers) Models(name string) Peers {
 
 // Differing returns the hosts that have another upstream version of a package.
 func (p Peers) Differing(name, version string) Peers {
-	return slices.DeleteFunc(p.Holding(name), func(a consult.Answer) bool {
-		return isSameUpstream(a.Facts[name], version)
+	return slices.DeleteFunc(p.Holding(name), func(a queries.Listing) bool {
+		return isSameUpstream(a.Value[name], version)
 	})
 }
 
-func countHeld(a consult.Answer, names []string) (count int) {
+func countHeld(a queries.Listing, names []string) (count int) {
 	for _, name := range names {
-		if a.Facts[name] != "" {
+		if a.Value[name] != "" {
 			count++
 		}
 	}
@@ -82,7 +83,7 @@ func (p Peers) Choose(ctx context.Context, r modules.Reader, names ...string) (m
 		return nil, err
 	}
 	// Versions that one host has together can be installed together, so the most similar host comes first.
-	slices.SortStableFunc(holders, func(a, b consult.Answer) int {
+	slices.SortStableFunc(holders, func(a, b queries.Listing) int {
 		return cmp.Compare(countHeld(b, names), countHeld(a, names))
 	})
 	chosen := map[string]string{}
@@ -125,7 +126,7 @@ func listAvailable(ctx context.Context, r modules.Reader, names []string) (map[s
 // of the distribution.
 func (p Peers) findOffered(name string, available []string) string {
 	for _, peer := range p {
-		held := peer.Facts[name]
+		held := peer.Value[name]
 		if slices.Contains(available, held) {
 			return held
 		}

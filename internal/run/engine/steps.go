@@ -58,7 +58,13 @@ func (s *steps) Reach(ctx context.Context) error {
 	return s.Reacher(ctx)
 }
 
-func (s *steps) Hold(ctx context.Context, action string) error {
+func (s *steps) Hold(ctx context.Context) error { return s.runElsewhere(ctx, runner.ActionHold) }
+
+func (s *steps) Release(ctx context.Context) error { return s.runElsewhere(ctx, runner.ActionRelease) }
+
+func (s *steps) Strike(ctx context.Context) error { return s.runElsewhere(ctx, runner.ActionStrike) }
+
+func (s *steps) runElsewhere(ctx context.Context, action string) error {
 	rounds.End(ctx)
 	if s.Holder == nil {
 		return runner.ErrNobodyHolds

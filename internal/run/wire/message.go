@@ -240,6 +240,7 @@ type Surveyed struct {
 
 // What a worker can ask the controller for, while a step runs.
 const (
+	AskConsult  = "consult"  // a consult.Request
 	AskSign     = "sign"     // a certificate; the body is a runner.SigningRequest as JSON
 	AskReach    = "reach"    // a new connection to this host
 	AskHold     = "hold"     // an action of the poolers; the body is its name

@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/internal/packages/versions"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -74,22 +74,22 @@ func (p Prediction) ListDiffering(peers versions.Peers) versions.Peers {
 }
 
 // Describe returns the difference from a peer.
-func (p Prediction) Describe(peer consult.Answer) string {
+func (p Prediction) Describe(peer queries.Listing) string {
 	verb := "would get"
 	if p.IsInstalled {
 		verb = "has"
 	}
 	return fmt.Sprintf("%s %s %s %s, but %s has %s", p.Host, verb, p.Name, versions.Upstream(p.Version), peer.Host,
-		versions.Upstream(peer.Facts[p.Name]))
+		versions.Upstream(peer.Value[p.Name]))
 }
 
 // IsSourceBehind reports whether a peer has a newer upstream version than apt offers here.
-func (p Prediction) IsSourceBehind(peer consult.Answer) bool {
-	return versions.Older(p.Candidate, versions.Upstream(peer.Facts[p.Name]))
+func (p Prediction) IsSourceBehind(peer queries.Listing) bool {
+	return versions.Older(p.Candidate, versions.Upstream(peer.Value[p.Name]))
 }
 
 // RefuseSource refuses a host whose source is behind a peer. No upgrade ends that difference.
-func (p Prediction) RefuseSource(peer consult.Answer, why string) error {
+func (p Prediction) RefuseSource(peer queries.Listing, why string) error {
 	return runner.Refusing("%s", p.Describe(peer)).Because("%s, and apt has none as new on %s", why, p.Host).
 		Next("%s", p.AdviseOnSource(peer))
 }
@@ -101,7 +101,7 @@ func AdviseOnArchive(o *runner.Observer) string {
 }
 
 // AdviseOnSource says how a host whose source is behind gets a peer's version.
-func (p Prediction) AdviseOnSource(peer consult.Answer) string {
+func (p Prediction) AdviseOnSource(peer queries.Listing) string {
 	if p.HasBundle {
 		return "set apt_repo.path to the bundle from which " + peer.Host + " was last upgraded, or to a newer one"
 	}

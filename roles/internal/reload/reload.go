@@ -11,10 +11,11 @@ import (
 	"fmt"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/consult"
 )
 
 // Proof is what differs between services. The zero value relies on the result of systemd's job.
@@ -116,15 +117,15 @@ type First struct {
 // AwaitFirst waits for the first host's result, and fails if that is a rejection. The caller may be the first itself,
 // so it must call Report before it waits for any other host.
 func AwaitFirst(ctx context.Context, t *runner.Target, title string) (First, error) {
-	state, host, err := t.Controller.AwaitReload(ctx, title)
+	state, host, err := queries.AwaitReload(ctx, t.Controller, title)
 	if err != nil {
 		return First{}, fmt.Errorf("%s was not reloaded: %w", title, err)
 	}
-	if state == consult.ReloadRejected {
+	if state == queries.ReloadRejected {
 		return First{}, modules.Hint(fmt.Errorf("%s was not reloaded, because its reload failed on %s", title, host),
 			"see the error of %s; if its cause lies on that host alone, --limit can exclude the host", host)
 	}
-	return First{controller: t.Controller, title: title, isThisHost: state == consult.ReloadWanted}, nil
+	return First{controller: t.Controller, title: title, isThisHost: state == queries.ReloadWanted}, nil
 }
 
 // Report lets the other hosts continue, if this host is the first.
@@ -132,9 +133,9 @@ func (f First) Report(ctx context.Context, outcome Outcome) {
 	if !f.isThisHost {
 		return
 	}
-	states := map[Outcome]consult.ReloadState{
-		Accepted: consult.ReloadAccepted, Rejected: consult.ReloadRejected, Unknown: consult.ReloadAbandoned,
-		Pending: consult.ReloadAccepted, // otherwise the hosts' timeouts would add up
+	states := map[Outcome]queries.ReloadState{
+		Accepted: queries.ReloadAccepted, Rejected: queries.ReloadRejected, Unknown: queries.ReloadAbandoned,
+		Pending: queries.ReloadAccepted, // otherwise the hosts' timeouts would add up
 	}
-	f.controller.ReportReload(ctx, f.title, states[outcome])
+	queries.ReportReload(ctx, f.controller, f.title, states[outcome])
 }

@@ -2,16 +2,18 @@ package reload_test
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/reload"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/consult"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
@@ -26,7 +28,7 @@ type demo struct {
 	*fake.Host
 	guard           reload.Guard
 	target          *runner.Target
-	first           consult.ReloadState // of another host
+	first           queries.ReloadState // of another host
 	loads, requests []string
 	steps           *roletest.Steps
 }
@@ -53,7 +55,7 @@ func startDemo(t *testing.T) *demo {
 		Hosts:    []roletest.Host{{Name: "db1", Address: "10.0.0.11"}},
 	}
 	d.target, d.steps = c.Target(t, "db1", "demo", d.Host, false)
-	d.target.Controller = d.answer
+	d.target.Controller = consult.Fake(d.answer)
 	d.apply(t, "good", "<nil>")
 	d.loads = nil
 	return d
@@ -69,12 +71,16 @@ func (d *demo) query(context.Context, modules.Host, reload.Attempt) reload.Resul
 	return reload.AcceptIf(d.Content(configPath) != "slow")
 }
 
-func (d *demo) answer(_ context.Context, request consult.Request) ([]consult.Answer, error) {
-	d.requests = append(d.requests, string(request.Reload.State))
+func (d *demo) answer(_ context.Context, request consult.Request) ([]consult.Answer[queries.ReloadState], error) {
+	var reload queries.ReloadRequest
+	if err := json.Unmarshal(request.Input, &reload); err != nil {
+		return nil, err
+	}
+	d.requests = append(d.requests, string(reload.State))
 	if d.first == "" {
 		return nil, nil
 	}
-	return []consult.Answer{{Host: "lb1", Reload: d.first}}, nil
+	return []consult.Answer[queries.ReloadState]{{Host: "lb1", Value: d.first}}, nil
 }
 
 func newFile(path, text string) modules.Module {
@@ -92,7 +98,7 @@ func (d *demo) apply(t *testing.T, text, want string, more ...modules.Module) {
 func TestOutcomes(t *testing.T) {
 	for _, c := range []struct {
 		text                    string
-		first                   consult.ReloadState
+		first                   queries.ReloadState
 		message, left, happened string
 	}{
 		{"good", "", "<nil>", "good", "[] [] 0"},
@@ -101,8 +107,8 @@ func TestOutcomes(t *testing.T) {
 		{"bad", "", "line 1 is bad. pgrun rolled back demo.conf, and", "good",
 			"[reload bad reload good] [wanted rejected] 0"},
 		{"fatal", "", "its last words", "good", "[reload fatal start good] [wanted rejected] 0"},
-		{"bad", consult.ReloadRejected, "failed on lb1", "good", "[] [wanted] 0"},
-		{"bad", consult.ReloadAccepted, "line 1 is bad", "good", "[reload bad reload good] [wanted] 0"},
+		{"bad", queries.ReloadRejected, "failed on lb1", "good", "[] [wanted] 0"},
+		{"bad", queries.ReloadAccepted, "line 1 is bad", "good", "[reload bad reload good] [wanted] 0"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			d := startDemo(t)
@@ -152,7 +158,7 @@ func TestRollbackKeepsNewKeys(t *testing.T) {
 
 func TestSparedHostLoadsAnAmendedFile(t *testing.T) {
 	d := startDemo(t)
-	d.first = consult.ReloadRejected
+	d.first = queries.ReloadRejected
 	d.guard.Amend = func(_ context.Context, _ modules.Reader, e reload.Edit) ([]byte, error) {
 		return []byte(string(e.Former) + " with the new password"), nil
 	}

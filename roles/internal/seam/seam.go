@@ -51,8 +51,8 @@ type Member struct {
 	OwnObjects Do
 	// Configure writes Patroni's files for the wanted version of PostgreSQL, while Patroni is stopped.
 	Configure Do
-	// RefuseUnfit is the action consult.Fitness.
-	RefuseUnfit Do
+	// RefuseUnfit answers queries.Fitness.
+	RefuseUnfit func(context.Context, *runner.Observer) error
 	Join        Join
 }
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
@@ -61,7 +61,7 @@ func followBackup(server postgres.Server) func(context.Context, modules.Reader) 
 }
 
 func readBackupGauge(ctx context.Context, active int64) gauge.Reading {
-	if reading, isKnown := consult.ReadBackupGauge(ctx); isKnown {
+	if reading, isKnown := queries.ReadBackupGauge(ctx); isKnown {
 		return reading
 	}
 	return gauge.Reading{What: "the backup's session", Pulse: active}

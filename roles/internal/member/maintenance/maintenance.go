@@ -13,9 +13,9 @@ import (
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/base/spelling"
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
 	"github.com/pgrun/pgrun/internal/pg/pgusers"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -47,11 +47,9 @@ type Work struct {
 // Actions returns the maintenance actions. Those that take a member out of service run on one member at a time.
 func (w Work) Actions() []runner.Action {
 	return []runner.Action{
-		{Name: consult.Peers, Show: outage.ShowPeers},
-		{Name: consult.Files, Show: showNeededFiles},
-		{Name: consult.NoPrimary, Do: func(ctx context.Context, t *runner.Target) error {
-			return refuseRunningPrimary(ctx, t.Observer)
-		}},
+		runner.Answering(queries.Peers, outage.ShowPeers),
+		runner.Answering(queries.Files, showNeededFiles),
+		runner.Answering(queries.NoPrimary, queries.Object(refuseRunningPrimary)),
 		{Name: "download", Due: downloadDue, Alike: availableVersions, Do: downloadPackages},
 		{
 			Name: "restart", OneByOne: true, Restarts: true, Due: w.restartDue, Rank: restartRank,
@@ -315,7 +313,7 @@ func proveUnlessFull(ctx context.Context, t *runner.Target, p *probe.Probe) erro
 		}
 		var reasons []string
 		others = slices.Clone(p.Endpoints)
-		for _, limit := range t.Controller.ListLimits(ctx) {
+		for _, limit := range queries.ListLimits(ctx, t.Controller) {
 			isBehind := func(e probe.Endpoint) bool { return isBehindLimit(t.View, e, limit) }
 			if slices.ContainsFunc(others, isBehind) {
 				others, reasons = slices.DeleteFunc(others, isBehind), append(reasons, limit.String())
@@ -338,12 +336,12 @@ func proveUnlessFull(ctx context.Context, t *runner.Target, p *probe.Probe) erro
 }
 
 // isBehindLimit reports whether a write through an endpoint must pass a limit. v is the leader's view.
-func isBehindLimit(v *runner.View, e probe.Endpoint, limit consult.Limit) bool {
-	if limit.Kind == consult.MemberLimit {
+func isBehindLimit(v *runner.View, e probe.Endpoint, limit queries.Limit) bool {
+	if limit.Kind == queries.MemberLimit {
 		return limit.Host == v.Host.Name
 	}
 	others := slices.DeleteFunc(runner.Names(v.Group("balancers")), func(name string) bool { return name == limit.Host })
-	return slices.Contains(probe.Endpoints(v, others...), e) && (e.Pooled || limit.Kind == consult.BalancerLimit)
+	return slices.Contains(probe.Endpoints(v, others...), e) && (e.Pooled || limit.Kind == queries.BalancerLimit)
 }
 
 func explainFailedWrites(p *probe.Probe) func(failed []string) error {

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/internal/packages/versions"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -22,18 +22,18 @@ import (
 // maxAdvisedFiles limits the files that get a step of advice of their own.
 const maxAdvisedFiles = 3
 
-// showNeededFiles is the action consult.Files. It leaves out what the leader lacks too, such as the library of a
+// showNeededFiles is the action queries.Files. It leaves out what the leader lacks too, such as the library of a
 // forgotten function: a new member is no worse for that.
-func showNeededFiles(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
+func showNeededFiles(ctx context.Context, o *runner.Observer) (answer queries.ByName, _ error) {
 	node, _ := rest.Of(o.Host).Node(ctx, o) // a member that does not respond is not the leader
 	if !node.HoldsLock() {
-		return status, nil
+		return answer, nil
 	}
 	taken, err := census.Take(ctx, o, member.Server(o.View))
 	if err != nil {
-		return status, err
+		return answer, err
 	}
-	seen := map[string]bool{}
+	answer, seen := queries.ByName{}, map[string]bool{}
 	for _, need := range taken.Needs(member.Major(o.View)) {
 		for _, file := range need.Paths {
 			if seen[file] {
@@ -42,14 +42,14 @@ func showNeededFiles(ctx context.Context, o *runner.Observer) (status runner.Sta
 			seen[file] = true
 			info, err := modules.Lookup(ctx, o, file)
 			if err != nil {
-				return status, err
+				return answer, err
 			}
 			if info != nil {
-				status.Add(file, need.Advice)
+				answer[file] = need.Advice
 			}
 		}
 	}
-	return status, nil
+	return answer, nil
 }
 
 // RefuseMissingFiles refuses a host without data that lacks a file which the leader's databases use. Such a member
@@ -86,7 +86,7 @@ func RefuseMissingFiles(ctx context.Context, t *runner.Target) error {
 	}
 	peers := versions.ReadPeers(ctx, t.Controller).Own()
 	differing := slices.DeleteFunc(slices.Clone(section.Packages), func(name string) bool {
-		return !slices.ContainsFunc(peers.Differing(name, installed[name].Version), func(a consult.Answer) bool {
+		return !slices.ContainsFunc(peers.Differing(name, installed[name].Version), func(a queries.Listing) bool {
 			return a.Host == leader.Host
 		})
 	})
@@ -94,13 +94,13 @@ func RefuseMissingFiles(ctx context.Context, t *runner.Target) error {
 }
 
 // findMissingFiles returns the leader's answer, and the files in it that this host lacks.
-func findMissingFiles(ctx context.Context, t *runner.Target) (leader consult.Answer, missing []string, err error) {
-	answers, err := t.Controller.Hosts(ctx, consult.Files)
+func findMissingFiles(ctx context.Context, t *runner.Target) (leader queries.Listing, missing []string, err error) {
+	answers, err := queries.Files.Ask(ctx, t.Controller)
 	if err != nil {
 		return leader, nil, err
 	}
 	// Every database has plpgsql, so a leader reports at least one file.
-	at := slices.IndexFunc(answers, func(a consult.Answer) bool { return len(a.Facts) > 0 })
+	at := slices.IndexFunc(answers, func(a queries.Listing) bool { return len(a.Value) > 0 })
 	if at < 0 {
 		for _, a := range answers {
 			if a.Unknown != "" { // no refusal: this run may be the one that repairs the cluster
@@ -111,7 +111,7 @@ func findMissingFiles(ctx context.Context, t *runner.Target) (leader consult.Ans
 		return leader, nil, nil
 	}
 	leader = answers[at]
-	for _, file := range member.SortedNames(leader.Facts) {
+	for _, file := range member.SortedNames(leader.Value) {
 		info, err := modules.Lookup(ctx, t, file)
 		if err != nil {
 			return leader, nil, err
@@ -124,7 +124,7 @@ func findMissingFiles(ctx context.Context, t *runner.Target) (leader consult.Ans
 }
 
 // explainMissingFiles returns the refusal. differing has the extensions of which the leader has another version.
-func explainMissingFiles(ctx context.Context, t *runner.Target, leader consult.Answer, missing, differing []string,
+func explainMissingFiles(ctx context.Context, t *runner.Target, leader queries.Listing, missing, differing []string,
 ) error {
 	refusal := runner.Refusing("%s lacks files that the databases on %s use: %s", t.Host.Name, leader.Host,
 		census.List(missing)).
@@ -143,7 +143,7 @@ func explainMissingFiles(ctx context.Context, t *runner.Target, leader consult.A
 			Next("or, if a file comes from no package, copy it from %s", leader.Host)
 	}
 	for _, file := range missing[:min(len(missing), maxAdvisedFiles)] {
-		refusal = refusal.Next("%s", leader.Facts[file])
+		refusal = refusal.Next("%s", leader.Value[file])
 	}
 	return refusal.Next("copy from %s the files that no package has", leader.Host).Next("then run `pgrun site.yml`")
 }

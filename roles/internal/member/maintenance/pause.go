@@ -8,8 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/guard/override"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
@@ -175,10 +176,17 @@ func checkLeftOutMembers(ctx context.Context, o *runner.Observer, snapshot rest.
 	if hasWritableLeader(snapshot, o.Host.Name) || len(hidden) == 0 {
 		return nil
 	}
-	answers, err := o.Controller.Each(ctx, consult.NoPrimary, hidden)
-	for _, a := range answers {
+	answers, err := queries.NoPrimary.Ask(ctx, o.Controller)
+	if err != nil {
+		return err
+	}
+	for _, host := range hidden {
+		a, isAnswered := lists.Find(answers, func(a queries.Objection) bool { return a.Host == host })
+		if !isAnswered {
+			a = queries.Objection{Host: host, Unknown: "it gave no answer"}
+		}
 		switch {
-		case a.Refusal != "":
+		case a.Value != nil:
 			return refuseSecondPrimary(a.Host, "may accept writes, but the other members cannot reach it")
 		case a.Unknown != "":
 			risks.Add(o, override.Force(), runner.Refusing("it is unknown whether PostgreSQL runs on %s: %s", a.Host,
@@ -186,7 +194,7 @@ func checkLeftOutMembers(ctx context.Context, o *runner.Observer, snapshot rest.
 				Next("make sure that %s is powered off", a.Host))
 		}
 	}
-	return err
+	return nil
 }
 
 func isListening(ctx context.Context, r modules.Reader, p runner.Peer) bool {

@@ -6,14 +6,14 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/roles/internal/patroni/health"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // Routes holds what each balancer reports about its way to the members.
-type Routes []consult.Answer
+type Routes []queries.Listing
 
 // AskBalancers returns the routes of all balancers of the cluster, also of those that are not in the run.
 func AskBalancers(ctx context.Context, o *runner.Observer) (Routes, error) {
@@ -23,32 +23,32 @@ func AskBalancers(ctx context.Context, o *runner.Observer) (Routes, error) {
 	if o.Local {
 		return Routes{{Host: "the balancers", Unknown: runner.ErrNobodyHolds.Error()}}, nil
 	}
-	return o.Controller.Hosts(ctx, consult.Routes)
+	return queries.Routes.Ask(ctx, o.Controller)
 }
 
-func reachesAnyMember(a consult.Answer) bool {
-	return slices.Contains(slices.Collect(maps.Values(a.Facts)), consult.Reachable)
+func reachesAnyMember(a queries.Listing) bool {
+	return slices.Contains(slices.Collect(maps.Values(a.Value)), queries.Reachable)
 }
 
 // isCutOff reports whether a balancer has no clients to lose, while another one serves them.
-func (r Routes) isCutOff(a consult.Answer) bool {
-	return len(a.Facts) > 0 && !reachesAnyMember(a) && slices.ContainsFunc(r, reachesAnyMember)
+func (r Routes) isCutOff(a queries.Listing) bool {
+	return len(a.Value) > 0 && !reachesAnyMember(a) && slices.ContainsFunc(r, reachesAnyMember)
 }
 
 // Reaching returns the routes of the balancers that reach a member.
 func (r Routes) Reaching(name string) Routes {
-	return slices.DeleteFunc(slices.Clone(r), func(a consult.Answer) bool { return a.Facts[name] != consult.Reachable })
+	return slices.DeleteFunc(slices.Clone(r), func(a queries.Listing) bool { return a.Value[name] != queries.Reachable })
 }
 
 // ListUnreachable returns health.Successor.Unreachable. A balancer that is down or cut off does not count.
 func (r Routes) ListUnreachable(c rest.Cluster) map[string][]string {
 	unreachable := map[string][]string{}
 	for _, a := range r {
-		if len(a.Facts) == 0 || r.isCutOff(a) {
+		if len(a.Value) == 0 || r.isCutOff(a) {
 			continue
 		}
 		for _, m := range c.Members {
-			if why := cmp.Or(a.Facts[m.Name], "HAProxy's configuration lacks it"); why != consult.Reachable {
+			if why := cmp.Or(a.Value[m.Name], "HAProxy's configuration lacks it"); why != queries.Reachable {
 				unreachable[m.Name] = append(unreachable[m.Name], "the balancer "+a.Host+" ("+why+")")
 			}
 		}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/roles/internal/member/handover"
 	"github.com/pgrun/pgrun/runner"
@@ -16,10 +16,10 @@ func ListUnfit(ctx context.Context, o *runner.Observer) (map[string]string, erro
 	if o.Local {
 		return unfit, nil
 	}
-	answers, err := o.Controller.Hosts(ctx, consult.Fitness)
+	answers, err := queries.Fitness.Ask(ctx, o.Controller)
 	for _, a := range answers {
-		if a.Refusal != "" {
-			unfit[a.Host] = a.Refusal
+		if a.Value != nil {
+			unfit[a.Host] = a.Value.Error()
 		}
 	}
 	return unfit, err

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -16,7 +16,7 @@ import (
 // probeTimeout allows for a lost SYN.
 const probeTimeout = 2500 * time.Millisecond
 
-// probeMembers returns, for each other running member, consult.Reachable or why this one could not replicate from it.
+// probeMembers returns, for each other running member, queries.Reachable or why this one could not replicate from it.
 func probeMembers(ctx context.Context, o *runner.Observer, c rest.Cluster) map[string]string {
 	facts := map[string]string{}
 	for p := range o.Each("postgres") {
@@ -24,7 +24,7 @@ func probeMembers(ctx context.Context, o *runner.Observer, c rest.Cluster) map[s
 		if p.Name == o.Host.Name || m.Port == 0 || !m.Runs() && m.State != "streaming" {
 			continue
 		}
-		facts[p.Name] = consult.Reachable
+		facts[p.Name] = queries.Reachable
 		address := netip.AddrPortFrom(p.Address, uint16(m.Port))
 		if _, err := o.Get(ctx, modules.Request{URL: "tcp://" + address.String(), Deadline: probeTimeout}); err != nil {
 			facts[p.Name] = fmt.Sprintf("port %d does not respond", m.Port)
@@ -33,32 +33,29 @@ func probeMembers(ctx context.Context, o *runner.Observer, c rest.Cluster) map[s
 	return facts
 }
 
-// ShowPeers is the action consult.Peers.
-func ShowPeers(ctx context.Context, o *runner.Observer) (status runner.Status, err error) {
+// ShowPeers is the action queries.Peers.
+func ShowPeers(ctx context.Context, o *runner.Observer) (answer queries.ByName, err error) {
 	c, err := rest.Of(o.Host).Cluster(ctx, o)
 	if err != nil {
-		return status, err
+		return answer, err
 	}
-	for name, fact := range probeMembers(ctx, o, c) {
-		status.Add(name, fact)
-	}
-	return status, nil
+	return probeMembers(ctx, o, c), nil
 }
 
 // addIsolated adds the members that no other could follow: as the leader, each would have the only copy of its
 // commits. The others are asked only about a member that this one cannot reach.
 func addIsolated(ctx context.Context, o *runner.Observer, c rest.Cluster, unreachable map[string][]string) (err error) {
-	var others []consult.Answer
+	var others []queries.Listing
 	for name, fact := range probeMembers(ctx, o, c) {
-		if fact == consult.Reachable {
+		if fact == queries.Reachable {
 			continue
 		}
 		if others == nil && !o.Local {
-			if others, err = o.Controller.Hosts(ctx, consult.Peers); err != nil {
+			if others, err = queries.Peers.Ask(ctx, o.Controller); err != nil {
 				return err
 			}
 		}
-		if !slices.ContainsFunc(others, func(a consult.Answer) bool { return a.Facts[name] == consult.Reachable }) {
+		if !slices.ContainsFunc(others, func(a queries.Listing) bool { return a.Value[name] == queries.Reachable }) {
 			unreachable[name] = append(unreachable[name], "any other member ("+fact+")")
 		}
 	}

@@ -6,10 +6,11 @@ import (
 	"net/netip"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/consult"
 )
 
 func TestAMemberThatNobodyCouldFollowIsNoCandidate(t *testing.T) {
@@ -24,11 +25,11 @@ func TestAMemberThatNobodyCouldFollowIsNoCandidate(t *testing.T) {
 	h.Serve("GET", "tcp://10.0.0.2:5432", 0, "")
 	o := &runner.Observer{View: runner.NewView("orders", peers[0], peers, nil, nil), Reader: h}
 	for seenByDB2, want := range map[string]string{
-		consult.Reachable: "map[]", "no": "map[db3:[any other member (port 5432 does not respond)]]",
+		queries.Reachable: "map[]", "no": "map[db3:[any other member (port 5432 does not respond)]]",
 	} {
-		o.Controller = func(context.Context, consult.Request) ([]consult.Answer, error) {
-			return []consult.Answer{{Host: "db2", Facts: map[string]string{"db3": seenByDB2}}}, nil
-		}
+		o.Controller = consult.Fake(func(context.Context, consult.Request) ([]queries.Listing, error) {
+			return []queries.Listing{{Host: "db2", Value: map[string]string{"db3": seenByDB2}}}, nil
+		})
 		unreachable := map[string][]string{}
 		if err := addIsolated(t.Context(), o, c, unreachable); err != nil {
 			t.Fatal(err)

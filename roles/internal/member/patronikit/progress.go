@@ -3,14 +3,13 @@ package patronikit
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
@@ -167,8 +166,6 @@ const (
 	consultAfter = 4 * time.Second
 	// minTimeout is the shortest timeout of a wait for another member.
 	minTimeout = time.Minute
-
-	workFact, causeFact = "work", "cause"
 )
 
 func (c *consultation) report(ctx context.Context, isBusy map[string]bool) (cause string) {
@@ -181,36 +178,33 @@ func (c *consultation) report(ctx context.Context, isBusy map[string]bool) (caus
 	if time.Now().Before(c.next) {
 		return c.cause
 	}
-	answers, _ := consult.FromContext(ctx).Hosts(ctx, consult.Progress) // without them, the wait stands still
+	answers, _ := queries.Progress.Ask(ctx, queries.FromContext(ctx)) // without them, the wait stands still
 	c.next, c.cause = time.Now().Add(gauge.Limit(ctx, minTimeout)/4), ""
 	for _, a := range answers {
-		var reading gauge.Reading
-		if !isBusy[a.Host] || json.Unmarshal([]byte(a.Facts[workFact]), &reading) != nil {
+		reading := a.Value.Reading
+		if !isBusy[a.Host] || reading.What == "" {
 			continue
 		}
 		reading.What += " on " + a.Host
 		gauge.Report(ctx, reading)
-		if cause := a.Facts[causeFact]; cause != "" {
+		if cause := a.Value.Cause; cause != "" {
 			c.cause = "on " + a.Host + ", " + cause
 		}
 	}
 	return c.cause
 }
 
-// ShowProgress is the action consult.Progress.
-func ShowProgress(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
+// ShowProgress is the action queries.Progress.
+func ShowProgress(ctx context.Context, o *runner.Observer) (answer queries.Work, _ error) {
 	i, err := FindInstallation(ctx, o)
 	if err != nil {
-		return status, err
+		return answer, err
 	}
 	server := pggauge.NewServer(i.Bin, i.Data)
 	work, err := server.ReadWork(ctx, o)
 	if work.Kind == pggauge.Idle {
-		return status, err
+		return answer, err
 	}
 	work.Pulse += int64(work.Position) // a new worker does not know where the recovery began
-	text, err := json.Marshal(work.Reading)
-	status.Add(workFact, string(text))
-	status.Add(causeFact, server.ExplainStandstill(ctx, o))
-	return status, err
+	return queries.Work{Reading: work.Reading, Cause: server.ExplainStandstill(ctx, o)}, nil
 }

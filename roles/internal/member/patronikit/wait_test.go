@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
@@ -22,6 +22,7 @@ import (
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/consult"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
@@ -77,11 +78,11 @@ func newKit(t *testing.T, db1, db2 course) (patronikit.Kit, *runner.Target, *fak
 // withRecovery returns a context in which db2 reports a recovery that moves for some time.
 func withRecovery(ctx context.Context, moves time.Duration) context.Context {
 	began := time.Now()
-	return consult.WithController(ctx, func(context.Context, consult.Request) ([]consult.Answer, error) {
+	return queries.WithController(ctx, consult.Fake(func(context.Context, consult.Request) ([]consult.Answer[queries.Work], error) {
 		done := int64(min(time.Since(began), moves))
-		work, _ := json.Marshal(gauge.Reading{What: "recovery", Unit: gauge.Bytes, Done: done})
-		return []consult.Answer{{Host: "db2", Facts: map[string]string{"work": string(work), "cause": "disk"}}}, nil
-	})
+		work := queries.Work{Reading: gauge.Reading{What: "recovery", Unit: gauge.Bytes, Done: done}, Cause: "disk"}
+		return []consult.Answer[queries.Work]{{Host: "db2", Value: work}}, nil
+	}))
 }
 
 func TestTheWaitForALeader(t *testing.T) {

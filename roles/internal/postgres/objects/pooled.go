@@ -4,8 +4,9 @@ import (
 	"context"
 	"slices"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/consult"
 )
 
 // RefusePooledDrops refuses to drop a database or role that has clients at a pooler. The server cannot see those that
@@ -23,7 +24,7 @@ func (w *Wanted) RefusePooledDrops(ctx context.Context, t *runner.Target, leader
 	if len(drops) == 0 {
 		return nil
 	}
-	poolers, err := t.Controller.Hosts(ctx, consult.PooledClients)
+	poolers, err := queries.PooledClients.Ask(ctx, t.Controller)
 	if err != nil { // with --local
 		t.Warn("not checked: whether the %s has idle clients at PgBouncer (%v)", drops[0], err)
 		return ctx.Err()
@@ -31,30 +32,30 @@ func (w *Wanted) RefusePooledDrops(ctx context.Context, t *runner.Target, leader
 	return refusePooledClients(drops, poolers)
 }
 
-// listDrops returns the objects that are still to be dropped, named like the facts of consult.PooledClients.
+// listDrops returns the objects that are still to be dropped, named like the keys of queries.PooledClients.
 func (w *Wanted) listDrops(live *liveCluster) (drops []string) {
 	for _, db := range w.Databases {
 		if db.isAbsent() && live.Databases[db.Name] != nil {
-			drops = append(drops, consult.OfDatabase+db.Name)
+			drops = append(drops, queries.OfDatabase+db.Name)
 		}
 	}
 	for _, role := range w.Roles {
 		if role.isAbsent() && live.Roles[role.Name] != nil {
-			drops = append(drops, consult.OfRole+role.Name)
+			drops = append(drops, queries.OfRole+role.Name)
 		}
 	}
 	return drops
 }
 
-func refusePooledClients(drops []string, poolers []consult.Answer) error {
+func refusePooledClients(drops []string, poolers []consult.Answer[map[string]int]) error {
 	for _, object := range drops {
 		for _, pooler := range poolers {
-			if count := pooler.Facts[object]; count != "" {
+			if count := pooler.Value[object]; count > 0 {
 				return runner.Refusing("the %s is in use and cannot be dropped", object).
-					Because("clients are connected to PgBouncer on %s (%s in all), although they may be idle", pooler.Host, count).
+					Because("clients are connected to PgBouncer on %s (%d in all), although they may be idle", pooler.Host, count).
 					Next("stop its clients first")
 			}
-			if why := pooler.Unknown + pooler.Refusal; why != "" {
+			if why := pooler.Unknown; why != "" {
 				return runner.Refusing("the %s may be in use and cannot be dropped", object).
 					Because("PgBouncer on %s did not report its clients: %s", pooler.Host, why).
 					Next("take the entry with `state: absent` out of the inventory until that pooler works again")

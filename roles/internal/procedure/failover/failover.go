@@ -42,8 +42,8 @@ type Failover struct {
 	member.Member
 	// Cluster is what this host saw before any host acted. A later look could take the new leader for the old one.
 	Cluster *rest.Cluster
-	// RefuseUnfit is the action consult.Fitness.
-	RefuseUnfit func(context.Context, *runner.Target) error
+	// RefuseUnfit answers queries.Fitness.
+	RefuseUnfit func(context.Context, *runner.Observer) error
 }
 
 // Actions returns the steps of the procedure.
@@ -136,7 +136,7 @@ func (f Failover) refuseUnfit(ctx context.Context, t *runner.Target, leader stri
 		return runner.Refusing("%s was configured by a release of pgrun that cannot prove a promotion", t.Host.Name).
 			Next("run `pgrun site.yml` on the hosts that respond, which --limit selects")
 	case t.Given["to"] == t.Host.Name && !override.Force().IsGiven(t.Observer):
-		return f.RefuseUnfit(ctx, t)
+		return f.RefuseUnfit(ctx, t.Observer)
 	}
 	return nil
 }

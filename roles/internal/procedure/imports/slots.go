@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
@@ -20,6 +20,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member/settings"
 	"github.com/pgrun/pgrun/roles/internal/state/importstate"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/consult"
 )
 
 // permanentSlotsStep is a step that only a leader runs.
@@ -47,7 +48,7 @@ func releaseSourceSlots(ctx context.Context, t *runner.Target, p *importstate.Pl
 
 // isSourceManaged reports whether the source is another cluster of the inventory.
 func isSourceManaged(ctx context.Context, t *runner.Target, s importer.Source) (bool, error) {
-	members, err := t.Controller.Send(ctx, consult.Request{Slots: &consult.SlotRequest{Hosts: s.Hosts, Ports: s.Ports}})
+	members, err := queries.SlotRequest{Hosts: s.Hosts, Ports: s.Ports}.Send(ctx, t.Controller)
 	return len(members) > 0, err
 }
 
@@ -59,11 +60,11 @@ func changeSourceSlots(ctx context.Context, t *runner.Target, p *importstate.Pla
 	if !isManaged {
 		return nil
 	}
-	var answers []consult.Answer
+	var answers []consult.Answer[queries.SlotOutcome]
 	send := func(ctx context.Context, _ modules.Host) (err error) {
-		answers, err = t.Controller.Send(ctx, consult.Request{Slots: &consult.SlotRequest{
+		answers, err = queries.SlotRequest{
 			Hosts: p.Source.Hosts, Ports: p.Source.Ports, Databases: p.Databases, IsRelease: isRelease,
-		}})
+		}.Send(ctx, t.Controller)
 		return err
 	}
 	// Bounded: the source's own steps time out, and say why.
@@ -76,12 +77,12 @@ func changeSourceSlots(ctx context.Context, t *runner.Target, p *importstate.Pla
 }
 
 // reportSourceSlots fails unless the source's leader has succeeded, and shows its change as a step of this host.
-func reportSourceSlots(ctx context.Context, t *runner.Target, answers []consult.Answer) error {
+func reportSourceSlots(ctx context.Context, t *runner.Target, answers []consult.Answer[queries.SlotOutcome]) error {
 	var failures []string
 	for _, a := range answers {
-		switch state := runner.State(a.Facts[permanentSlotsStep]); {
-		case a.Refusal != "":
-			return runner.Refusing("%s, the source's leader, cannot update its slots", a.Host).Because("%s", a.Refusal)
+		switch state := runner.State(a.Value.States[permanentSlotsStep]); {
+		case a.Value.Refusal != nil:
+			return runner.Refusing("%s, the source's leader, cannot update its slots", a.Host).Because("%s", a.Value.Refusal)
 		case a.Unknown != "":
 			failures = append(failures, a.Host+": "+a.Unknown)
 		case state == "":
@@ -99,12 +100,12 @@ func reportSourceSlots(ctx context.Context, t *runner.Target, answers []consult.
 		"repair that on the source, and repeat the command")
 }
 
-// SourceAction returns the action consult.SourceSlots.
+// SourceAction returns the action queries.SourceSlots.
 func SourceAction(work maintenance.Work) runner.Action {
-	return runner.Action{Name: consult.SourceSlots, Do: func(ctx context.Context, t *runner.Target) error {
-		var request consult.SlotRequest
-		if err := json.Unmarshal([]byte(t.Given[consult.SourceSlots]), &request); err != nil {
-			return runner.Refusing("only an import from this cluster can run %s", consult.SourceSlots)
+	return runner.Action{Name: queries.SourceSlots, Do: func(ctx context.Context, t *runner.Target) error {
+		var request queries.SlotRequest
+		if err := json.Unmarshal([]byte(t.Given[queries.SourceSlots]), &request); err != nil {
+			return runner.Refusing("only an import from this cluster can run %s", queries.SourceSlots)
 		}
 		k := newSlotKeeper(t, work, importer.Forward, request.Databases)
 		isLeader := rest.Of(t.Host).TakesWrites(ctx, t)

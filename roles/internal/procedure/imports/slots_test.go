@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles"
@@ -121,13 +121,13 @@ func (s *slotSource) runPsql(c modules.Command) (string, error) {
 
 func (s *slotSource) run(t *testing.T, request string) (changed []string, err error) {
 	sections := map[string]string{"patroni": "{synchronous_mode: true, restapi_password: a, superuser_password: b}"}
-	c := roletest.Cluster{Name: "old", Registry: roles.Registry(), Given: map[string]string{consult.SourceSlots: request},
+	c := roletest.Cluster{Name: "old", Registry: roles.Registry(), Given: map[string]string{queries.SourceSlots: request},
 		Hosts: []roletest.Host{
 			{Name: "db1", Address: "10.0.0.1", Groups: []string{"postgres", "etcd"}, Sections: sections},
 			{Name: "db2", Address: "10.0.0.2", Groups: []string{"postgres"}, Sections: sections},
 		}}
 	target, steps := c.Target(t, "db1", "patroni", s, false)
-	err = c.Action(t, "db1", "patroni", consult.SourceSlots).Do(t.Context(), target)
+	err = c.Action(t, "db1", "patroni", queries.SourceSlots).Do(t.Context(), target)
 	return steps.Changed(), err
 }
 

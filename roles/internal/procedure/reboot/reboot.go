@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/linux"
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/host/procfs"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/etcd/turn"
@@ -74,7 +74,7 @@ func (w Work) rebootHost(ctx context.Context, t *runner.Target, why string) erro
 // Gauge: the backup's.
 func untilBackupEnds() modules.Until {
 	met := func(ctx context.Context, _ modules.Reader) (string, error) {
-		reading, isRunning := consult.ReadBackupGauge(ctx)
+		reading, isRunning := queries.ReadBackupGauge(ctx)
 		if !isRunning {
 			return "", ctx.Err()
 		}
@@ -137,10 +137,10 @@ func warnOfOutage(ctx context.Context, t *runner.Target) error {
 // checkIdle refuses while work such as a backup is running. It may have begun since the controller looked, before the
 // installation and the handover.
 func checkIdle(ctx context.Context, o *runner.Observer) error {
-	answers, err := o.Controller.Hosts(ctx, runner.ActionIdle)
+	answers, err := queries.Idle.Ask(ctx, o.Controller)
 	for _, a := range answers {
-		if a.Refusal != "" {
-			return runner.Refusing("%s: %s", a.Host, a.Refusal)
+		if a.Value != nil {
+			return runner.Refusing("%s: %w", a.Host, a.Value)
 		}
 	}
 	return err

@@ -2,15 +2,17 @@ package reboot
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/consult"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
@@ -33,14 +35,14 @@ func newTarget(t *testing.T, h *fake.Host, check bool, e runner.Evacuation) (*ru
 
 func TestBackupThatBeginsDuringTheHandover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h, backup := fake.New(), consult.Answer{Host: "backup1"}
+		h, backup := fake.New(), queries.Objection{Host: "backup1"}
 		target, _ := newTarget(t, h, false, runner.Evacuation{Do: func(context.Context, *runner.Target) error {
-			backup.Refusal = "a backup is running"
+			backup.Value = runner.Refusing("a backup is running")
 			return nil
 		}})
-		target.Controller = func(context.Context, consult.Request) ([]consult.Answer, error) {
-			return []consult.Answer{backup}, nil
-		}
+		target.Controller = consult.Fake(func(context.Context, consult.Request) ([]queries.Objection, error) {
+			return []queries.Objection{backup}, nil
+		})
 		err := Work{}.rebootHost(t.Context(), target, requested)
 		if !runner.IsRefused(err) || !strings.Contains(err.Error(), "backup1: a backup is running") {
 			t.Error(err)
@@ -56,16 +58,16 @@ func TestRebootWaitsWhileABackupMoves(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
 			target, _ := newTarget(t, fake.New(), false, runner.Evacuation{})
-			target.Controller = func(context.Context, consult.Request) ([]consult.Answer, error) {
+			target.Controller = func(_ context.Context, r consult.Request) ([]byte, error) {
 				if time.Since(began) >= 6*time.Hour {
-					return nil, nil
+					return []byte("[]"), nil
 				}
-				reading := fmt.Sprintf(`{"What": "backup", "Done": %d}`, min(time.Since(began), moves))
-				return []consult.Answer{
-					{Refusal: "a backup is running", Facts: map[string]string{consult.BackupGauge: reading}},
-				}, nil
+				if r.Name == string(queries.Idle) {
+					return json.Marshal([]queries.Objection{{Value: runner.Refusing("a backup is running")}})
+				}
+				return fmt.Appendf(nil, `[{"value": {"What": "backup", "Done": %d}}]`, min(time.Since(began), moves)), nil
 			}
-			ctx := consult.WithController(t.Context(), target.Controller)
+			ctx := queries.WithController(t.Context(), target.Controller)
 			err := awaitGates(ctx, target)
 			if (err == nil) != isFinished {
 				t.Errorf("a backup that moves for %s: %v", moves, err)

@@ -4,16 +4,16 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 )
 
 func TestSwitchoverNeedsALeaderThatTheBalancersReach(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
 		w.milan.groups = []string{"balancers"}
-		facts := map[string]string{"db4": "port 5432 does not respond", "db5": consult.Reachable}
-		w.routes = []consult.Answer{{Host: "lb2", Facts: facts}}
+		facts := map[string]string{"db4": "port 5432 does not respond", "db5": queries.Reachable}
+		w.routes = []queries.Listing{{Host: "lb2", Value: facts}}
 		w.runPlaybook(switchover, "to=milan").wantRefused("of milan, cannot be reached from the balancer lb2")
-		facts["db4"] = consult.Reachable
+		facts["db4"] = queries.Reachable
 		w.runPlaybook(switchover, "to=milan").wantSuccess()
 		w.wantSettled(w.milan)
 	})

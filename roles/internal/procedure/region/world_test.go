@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/etcd/etcdtest"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
@@ -27,6 +27,7 @@ import (
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/consult"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
@@ -45,8 +46,8 @@ type world struct {
 	overlaps int
 	// before, if set, is called before each action of a run. The run stops unless it returns true.
 	before func(action string) bool
-	stopAt string           // the action during which the controller stops the run
-	routes []consult.Answer // what the balancers report
+	stopAt string            // the action during which the controller stops the run
+	routes []queries.Listing // what the balancers report
 }
 
 type side struct {
@@ -266,7 +267,7 @@ func (w *world) newInventory(s *side) roletest.Cluster {
 	if strings.Contains(w.milan.sections["cluster"], "standby_of: \"paris\"") {
 		other := w.ownInventory(w.partnerOf(s))
 		view, _ := other.View(w.t, other.Hosts[0].Name, "patroni")
-		c.Watch.Partner = &runner.Related{Name: other.Name, Hosts: view.Peers()}
+		c.Watch.Partner = &runner.Watched{Name: other.Name, Hosts: view.Peers()}
 	}
 	return c
 }
@@ -362,7 +363,7 @@ func (w *world) runAction(hosts []*worker, name string) error {
 	var group sync.WaitGroup
 	for i, h := range hosts {
 		action, _ := runner.ActionOf(h.role, name)
-		h.target.Controller = func(context.Context, consult.Request) ([]consult.Answer, error) { return w.routes, nil }
+		h.target.Controller = consult.Fake(func(context.Context, consult.Request) ([]queries.Listing, error) { return w.routes, nil })
 		group.Go(func() { errs[i] = action.Do(ctx, h.target) })
 	}
 	group.Wait()

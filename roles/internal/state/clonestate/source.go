@@ -19,8 +19,11 @@ func From() runner.Variable {
 	}
 }
 
-func sourceOf(v *runner.View) runner.Related {
-	return append(v.Related(runner.IsSource), runner.Related{})[0]
+func sourceOf(v *runner.View) runner.Watched {
+	if v.Watch.Source == nil {
+		return runner.Watched{}
+	}
+	return *v.Watch.Source
 }
 
 func validateSource(v *runner.View, from string) error {

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"io/fs"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
@@ -29,12 +29,7 @@ func IsMemberWithData(ctx context.Context, r modules.Reader, cluster string) (bo
 
 // MemberDataAction returns the action with which a database host reports IsMemberWithData to the hosts of etcd.
 func MemberDataAction() runner.Action {
-	show := func(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
-		hasData, err := IsMemberWithData(ctx, o, o.Cluster)
-		if hasData {
-			status.Facts = []runner.Fact{{Name: consult.MemberData, Value: "yes"}}
-		}
-		return status, err
-	}
-	return runner.Action{Name: consult.MemberData, Show: show}
+	return runner.Answering(queries.MemberData, func(ctx context.Context, o *runner.Observer) (bool, error) {
+		return IsMemberWithData(ctx, o, o.Cluster)
+	})
 }

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/modules"
@@ -55,17 +54,6 @@ func (h Host) ReadBackupGauge(ctx context.Context, r modules.Reader) (running ga
 		}
 	}
 	return running
-}
-
-// ShowBackupGauge answers a host that waits for a backup.
-func (h Host) ShowBackupGauge(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
-	running := h.ReadBackupGauge(ctx, o)
-	if running.What == "" {
-		return status, nil
-	}
-	text, err := json.Marshal(running)
-	status.Add(consult.BackupGauge, string(text))
-	return status, err
 }
 
 // ExplainUnfinished returns why the last restore test, which must have ended, has not judged the backup, or "".

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/pg/pgusers"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -77,18 +77,18 @@ func Report(ctx context.Context, o *runner.Observer) ([]runner.Finding, []runner
 		s.checkRules(ctx, o, pgusers.Replicator, pgusers.RewindUser), s.checkSenders(o.View)), nil
 }
 
-// ShowLockouts is the action consult.Lockouts. It leaves out pg_rewind, which planned work does not need, and the WAL
+// ShowLockouts is the action queries.Lockouts. It leaves out pg_rewind, which planned work does not need, and the WAL
 // senders, whose limit only a restart raises.
-func ShowLockouts(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
+func ShowLockouts(ctx context.Context, o *runner.Observer) (answer queries.Lockout, _ error) {
 	s, err := queryState(ctx, o)
 	findings := ExplainRefusal(ctx, o, err) // the health gate judges a server that is down
 	for _, f := range slices.Concat(findings, s.checkRoles(ctx, o, pgusers.Replicator)) {
-		status.Add(consult.RoleLockout, f.What.String())
+		answer.Role = f.What.String()
 	}
 	for _, f := range s.checkRules(ctx, o, pgusers.Replicator) {
-		status.Add(consult.RuleLockout, f.What.String())
+		answer.Rule = f.What.String()
 	}
-	return status, nil
+	return answer, nil
 }
 
 // FindLockouts returns why replicas could not log in to the servers again. A member that cannot be queried has no
@@ -100,18 +100,16 @@ func FindLockouts(ctx context.Context, o *runner.Observer, servers []runner.Peer
 	var reasons []string
 	if o.Local {
 		own, _ := ShowLockouts(ctx, o)
-		for _, fact := range own.Facts {
-			reasons = append(reasons, fact.Value)
-		}
+		reasons = []string{own.Role, own.Rule}
 	}
-	answers, _ := o.Controller.Hosts(ctx, consult.Lockouts) // there are none with --local
+	answers, _ := queries.Lockouts.Ask(ctx, o.Controller) // there are none with --local
 	for _, a := range answers {
 		isServer := slices.Contains(runner.Names(servers), a.Host)
 		if isServer || a.Host != o.Host.Name { // a replica that is about to be reinitialized may have an outdated catalog
-			reasons = append(reasons, a.Facts[consult.RoleLockout])
+			reasons = append(reasons, a.Value.Role)
 		}
 		if isServer {
-			reasons = append(reasons, a.Facts[consult.RuleLockout])
+			reasons = append(reasons, a.Value.Rule)
 		}
 	}
 	slices.Sort(reasons)

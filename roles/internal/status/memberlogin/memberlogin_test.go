@@ -8,14 +8,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/pg/scram"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/status/memberlogin"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/consult"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
@@ -79,12 +80,12 @@ func TestReport(t *testing.T) {
 
 func TestARuleCountsOnlyOnAServerThatStays(t *testing.T) {
 	o := newObserver(t, "")
-	o.Controller = func(context.Context, consult.Request) ([]consult.Answer, error) {
-		return []consult.Answer{
-			{Host: "db1", Facts: map[string]string{"role": "a", "rule": "b"}},
-			{Host: "db2", Facts: map[string]string{"role": "a"}}, {Host: "db3", Unknown: "down"},
+	o.Controller = consult.Fake(func(context.Context, consult.Request) ([]consult.Answer[queries.Lockout], error) {
+		return []consult.Answer[queries.Lockout]{
+			{Host: "db1", Value: queries.Lockout{Role: "a", Rule: "b"}},
+			{Host: "db2", Value: queries.Lockout{Role: "a"}}, {Host: "db3", Unknown: "down"},
 		}, nil
-	}
+	})
 	for first, want := range []int{2, 1} {
 		if found := memberlogin.FindLockouts(t.Context(), o, o.Group("postgres")[first:]); len(found) != want {
 			t.Errorf("%+v, want %d", found, want)
@@ -94,9 +95,9 @@ func TestARuleCountsOnlyOnAServerThatStays(t *testing.T) {
 
 func TestAReplicaDoesNotBlockItsOwnReinitialization(t *testing.T) {
 	o := newObserver(t, "")
-	o.Controller = func(context.Context, consult.Request) ([]consult.Answer, error) {
-		return []consult.Answer{{Host: o.Host.Name, Facts: map[string]string{consult.RoleLockout: "NOLOGIN"}}}, nil
-	}
+	o.Controller = consult.Fake(func(context.Context, consult.Request) ([]consult.Answer[queries.Lockout], error) {
+		return []consult.Answer[queries.Lockout]{{Host: o.Host.Name, Value: queries.Lockout{Role: "a"}}}, nil
+	})
 	others := slices.DeleteFunc(o.Group("postgres"), func(p runner.Peer) bool { return p.Name == o.Host.Name })
 	if found := memberlogin.FindLockouts(t.Context(), o, others); len(found) > 0 {
 		t.Errorf("the replica's own catalog counts: %+v", found)

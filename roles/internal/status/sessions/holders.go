@@ -3,13 +3,13 @@ package sessions
 import (
 	"context"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/runner"
 )
 
-// ShowHolders is the action consult.Holders.
-func ShowHolders(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
+// ShowHolders is the action queries.Holders.
+func ShowHolders(ctx context.Context, o *runner.Observer) (answer []queries.Holder, _ error) {
 	const read = `SELECT pg_catalog.to_json(ARRAY(SELECT pg_catalog.json_build_object(
     'address', pg_catalog.host(client_addr), 'role', usename, 'application', application_name,
     'count', pg_catalog.count(*), 'idle', pg_catalog.count(*) FILTER (WHERE pg_catalog.starts_with(state, 'idle')))
@@ -19,10 +19,9 @@ func ShowHolders(ctx context.Context, o *runner.Observer) (status runner.Status,
 `
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	var holders []consult.Holder
+	var holders []queries.Holder
 	if err := member.Server(o.View).Query(ctx, NewServer(o), "postgres", read, nil, &holders); err != nil {
-		return status, err
+		return answer, err
 	}
-	status.Add(consult.Holders, consult.EncodeHolders(holders))
-	return status, nil
+	return queries.KeepLargest(holders), nil
 }

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/internal/consult"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -73,10 +72,10 @@ func (r Result) Findings(host string) []runner.Finding {
 	return []runner.Finding{f}
 }
 
-// Action returns the action consult.Startable for the services of a role.
+// Action returns the action runner.ActionStartable for the services of a role.
 func Action(list func(*runner.View) []Checker) runner.Action {
 	return runner.Action{
-		Name: consult.Startable,
+		Name: runner.ActionStartable,
 		Show: func(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
 			for _, service := range list(o.View) {
 				status.AddFindings(service.Check(ctx, o, OnSuspicion).Findings(o.Host.Name)...)

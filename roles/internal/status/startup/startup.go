@@ -28,7 +28,7 @@ const (
 	socketDir = "/run/postgresql"
 )
 
-// Action returns the action consult.Startable.
+// Action returns the action runner.ActionStartable.
 func Action() runner.Action {
 	return startcheck.Action(func(v *runner.View) []startcheck.Checker {
 		return []startcheck.Checker{startcheck.Service{

@@ -9,7 +9,7 @@ import (
 	"encoding/json"
 	"slices"
 
-	"github.com/pgrun/pgrun/internal/consult"
+	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
@@ -29,7 +29,7 @@ type steps struct{ member.Member }
 func Actions(m member.Member) []runner.Action {
 	s := steps{m}
 	return []runner.Action{
-		{Name: consult.Progress, Show: patronikit.ShowProgress},
+		runner.Answering(queries.Progress, patronikit.ShowProgress),
 		{Name: "stop-check", Do: s.checkStop},
 		{Name: "stop-pause", Do: downtime.During(downtime.Stopping, s.pauseCluster)},
 		{Name: "stop-leader", Do: downtime.During(downtime.Stopping, stopLeader)},

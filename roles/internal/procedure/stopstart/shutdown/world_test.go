@@ -342,7 +342,7 @@ func (w *world) describeRun(args []string) roletest.Cluster {
 	if w.partner != nil {
 		view, _ := newInventory("spare", roletest.Host{Name: "db9", Address: "10.0.0.9", Groups: []string{"postgres"}}).
 			View(w.t, "db9", "patroni")
-		c.Watch.Partner = &runner.Related{Name: "spare", Hosts: view.Peers()}
+		c.Watch.Partner = &runner.Watched{Name: "spare", Hosts: view.Peers()}
 	}
 	return c
 }

@@ -1,10 +1,16 @@
-package consult
+package queries
 
-import "context"
+import (
+	"context"
 
-// Limits is the action that reports a fact for each connection limit that the application has reached, or nearly. The
-// fact is named after its LimitKind.
-const Limits = "client-limits"
+	"github.com/pgrun/pgrun/runner/consult"
+)
+
+// Limits asks for each connection limit that the application has reached, or nearly.
+const Limits consult.Query[Reached] = "client-limits"
+
+// Reached describes the limits of a host.
+type Reached map[LimitKind]string
 
 // LimitKind says which of a host's clients a limit keeps out.
 type LimitKind string
@@ -16,7 +22,7 @@ const (
 	PoolerLimit   LimitKind = "pooler"   // those of this balancer's pooler
 )
 
-// Limit is a fact of Limits.
+// Limit is an entry of an answer to Limits.
 type Limit struct {
 	Host, What string
 	Kind       LimitKind
@@ -25,11 +31,11 @@ type Limit struct {
 func (l Limit) String() string { return l.Host + ": " + l.What }
 
 // ListLimits returns the limits that may explain why pgrun's own client got no connection.
-func (c Controller) ListLimits(ctx context.Context) (limits []Limit) {
-	answers, _ := c.Hosts(ctx, Limits) // without an explanation, the client's own error stands
+func ListLimits(ctx context.Context, c consult.Controller) (limits []Limit) {
+	answers, _ := Limits.Ask(ctx, c) // without an explanation, the client's own error stands
 	for _, a := range answers {
 		for _, kind := range []LimitKind{MemberLimit, BalancerLimit, PoolerLimit} {
-			if what := a.Facts[string(kind)]; what != "" {
+			if what := a.Value[kind]; what != "" {
 				limits = append(limits, Limit{Host: a.Host, What: what, Kind: kind})
 			}
 		}

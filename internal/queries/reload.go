@@ -1,8 +1,15 @@
-package consult
+package queries
 
-import "context"
+import (
+	"context"
 
-// ReloadRequest lets one host of a cluster reload a service before the others do. The controller answers it itself.
+	"github.com/pgrun/pgrun/runner/consult"
+)
+
+// Reload lets one host of a cluster reload a service before the others do. The controller answers it itself.
+const Reload consult.Query[ReloadState] = "reload-turn"
+
+// ReloadRequest is the input of Reload.
 type ReloadRequest struct {
 	Service string      `json:"service"`
 	State   ReloadState `json:"state"`
@@ -21,18 +28,18 @@ const (
 
 // AwaitReload returns the result of the first host that has reloaded a service. ReloadWanted means that this host is
 // the first. It must then call ReportReload, and wait for no other host until it has.
-func (c Controller) AwaitReload(ctx context.Context, service string) (state ReloadState, host string, err error) {
+func AwaitReload(ctx context.Context, c consult.Controller, service string) (state ReloadState, host string, err error) {
 	if c == nil {
 		return ReloadWanted, "", nil
 	}
-	answers, err := c(ctx, Request{Reload: &ReloadRequest{service, ReloadWanted}})
+	answers, err := send(ctx, c, Reload, ReloadRequest{service, ReloadWanted})
 	if err != nil || len(answers) == 0 {
 		return ReloadWanted, "", err
 	}
-	return answers[0].Reload, answers[0].Host, nil
+	return answers[0].Value, answers[0].Host, nil
 }
 
 // ReportReload passes the first host's result on to the others.
-func (c Controller) ReportReload(ctx context.Context, service string, state ReloadState) {
-	_, _ = c.Send(ctx, Request{Reload: &ReloadRequest{service, state}}) // the controller notices a lost connection
+func ReportReload(ctx context.Context, c consult.Controller, service string, state ReloadState) {
+	_, _ = send(ctx, c, Reload, ReloadRequest{service, state}) // the controller notices a lost connection
 }
