@@ -180,3 +180,6 @@ func (p Problem) MapTexts(change func(Text) Text) Problem {
 	}
 	return p
 }
+
+// Code names a kind of fault for scripts, in lower case with dashes: "disk-full".
+type Code string

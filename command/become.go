@@ -11,10 +11,11 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/runner/report"
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
+
+	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/run/report"
 )
 
 const (

@@ -11,9 +11,10 @@ import (
 
 	"github.com/pgrun/pgrun/command/internal/archive"
 	"github.com/pgrun/pgrun/internal/base/osfile"
+	"github.com/pgrun/pgrun/internal/platform"
+	"github.com/pgrun/pgrun/internal/run/report"
 	"github.com/pgrun/pgrun/roles/preflight"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/report"
 )
 
 const (
@@ -44,7 +45,8 @@ func (p *program) bootCommands() []*cli.Command {
 			Action: func(c *cli.Context) error { return p.runLogged(c, name, attempt) },
 		}
 	}
-	return []*cli.Command{newCommand(runner.EventBoot, bootInstance), newCommand(runner.EventConverge, convergeInstance)}
+	return []*cli.Command{newCommand(platform.EventBoot, bootInstance),
+		newCommand(platform.EventConverge, convergeInstance)}
 }
 
 // errNothingDue means that no run was needed, so there is nothing to log.

@@ -17,12 +17,13 @@ import (
 	"github.com/pgrun/pgrun/internal/aws"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/osfile"
+	"github.com/pgrun/pgrun/internal/platform"
+	"github.com/pgrun/pgrun/internal/run/report"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/control"
-	"github.com/pgrun/pgrun/runner/report"
 )
 
 // rerunInterval is the longest time between runs when nothing changes. Runs renew certificates and correct drift.
@@ -302,7 +303,7 @@ func (l runLog) Event(e runner.Event) {
 	if e.Failure != nil && l.failure == "" {
 		l.failure = strings.TrimPrefix(fmt.Sprintf("%s %s: %s", e.Role, e.Step, e.Failure.Error()), " : ")
 	}
-	if e.Step == runner.StepDiagnosis && e.State == runner.Failed && l.failure == "" {
+	if e.Step == platform.StepDiagnosis && e.State == runner.Failed && l.failure == "" {
 		l.failure = e.Why
 	}
 	l.changed = l.changed || e.State == runner.Changed

@@ -17,11 +17,12 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/aws/awstest"
 	"github.com/pgrun/pgrun/internal/change/revision"
+	"github.com/pgrun/pgrun/internal/platform"
+	"github.com/pgrun/pgrun/internal/run/report"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/preflight"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/report"
 )
 
 // booted is the instance i-1, rooted in a test directory.
@@ -133,7 +134,7 @@ func TestAnInstanceLogsWhyItChangesNothing(t *testing.T) {
 			b := newBooted(t)
 			arrange(b)
 			code, last := b.runConverge(t)
-			if code == 0 || last.Event != runner.EventConverge || *last.OK || !strings.Contains(last.Why, want) {
+			if code == 0 || last.Event != platform.EventConverge || *last.OK || !strings.Contains(last.Why, want) {
 				t.Errorf("exit %d, and the log ends with %+v", code, last)
 			}
 		})

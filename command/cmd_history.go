@@ -10,8 +10,8 @@ import (
 	"github.com/pgrun/pgrun/command/internal/historyreport"
 	"github.com/pgrun/pgrun/command/internal/window"
 	"github.com/pgrun/pgrun/internal/logs/history"
+	"github.com/pgrun/pgrun/internal/run/report"
 	"github.com/pgrun/pgrun/runner/control"
-	"github.com/pgrun/pgrun/runner/report"
 )
 
 const historyHelp = `It lists changes of leader, boots, failed backups, the runs of pgrun that

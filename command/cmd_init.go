@@ -16,9 +16,9 @@ import (
 	"github.com/pgrun/pgrun/command/internal/adopt"
 	"github.com/pgrun/pgrun/command/internal/scaffold"
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/run/report"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/roles/pki"
-	"github.com/pgrun/pgrun/runner/report"
 )
 
 //go:embed starter.yml

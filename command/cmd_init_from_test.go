@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/internal/pg/pgclient/pgtest"
-	"github.com/pgrun/pgrun/runner/report"
+	"github.com/pgrun/pgrun/internal/run/report"
 )
 
 const (

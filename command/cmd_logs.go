@@ -17,9 +17,9 @@ import (
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/spelling"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
+	"github.com/pgrun/pgrun/internal/run/report"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/control"
-	"github.com/pgrun/pgrun/runner/report"
 )
 
 const logsHelp = `The command changes nothing and takes no locks. Logs may hold users' data.

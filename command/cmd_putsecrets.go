@@ -17,8 +17,8 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/aws"
 	"github.com/pgrun/pgrun/internal/base/yamlnode"
+	"github.com/pgrun/pgrun/internal/run/report"
 	"github.com/pgrun/pgrun/inventory"
-	"github.com/pgrun/pgrun/runner/report"
 )
 
 const putSecretsHelp = `For each !ssm /path/NAME of the inventory, the file secrets/NAME becomes a

@@ -24,8 +24,8 @@ import (
 	"github.com/pgrun/pgrun/command/internal/scaffold"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/run/report"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/report"
 	"github.com/pgrun/pgrun/runner/worker"
 )
 

@@ -13,10 +13,10 @@ import (
 
 	"github.com/pgrun/pgrun/command/internal/advice"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/taskload"
-	"github.com/pgrun/pgrun/internal/base/quote"
+	"github.com/pgrun/pgrun/internal/run/report"
+	"github.com/pgrun/pgrun/modules/quote"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner/control"
-	"github.com/pgrun/pgrun/runner/report"
 )
 
 // newReporter returns the reporters selected by the flags. next is a hint shown to the user after a run that changed

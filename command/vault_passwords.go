@@ -11,7 +11,7 @@ import (
 	"github.com/pgrun/pgrun/command/internal/ansiblecfg"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/vault"
-	"github.com/pgrun/pgrun/internal/base/quote"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 const vaultFlagsHelp = `  -J, --ask-vault-pass     ask for the vault password (--ask-vault-password)

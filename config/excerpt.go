@@ -5,9 +5,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/base/redact"
 	"github.com/pgrun/pgrun/internal/base/textpos"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // Pos is a position in a file. Lines and columns start at 1. A Pos without a line refers to the whole file. The zero

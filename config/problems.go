@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/pgrun/pgrun/internal/base/quote"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // Problem is an error or a warning about the input, with its position.

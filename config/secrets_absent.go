@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/inputfile"
-	"github.com/pgrun/pgrun/internal/base/quote"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 const absentText = `the secrets in %[1]s/ are missing

@@ -13,10 +13,10 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/value"
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/base/redact"
 	"github.com/pgrun/pgrun/internal/base/spelling"
 	"github.com/pgrun/pgrun/internal/base/yamlnode"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // WriteHost writes a host's variables as YAML, as roles and tasks get them: only Sections are merged key by key, or all

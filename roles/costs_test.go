@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/costrule"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
@@ -57,7 +58,7 @@ var freeKeys = map[string]string{
 
 // The reference, which is generated from the roles, lists every key.
 func TestEveryKeyHasACostRuleOrIsKnownToNeedNone(t *testing.T) {
-	var all cost.Rule
+	var all costrule.Rule
 	for _, entry := range roles.Registry() {
 		if declarer, ok := entry.New().(cost.Declarer); ok {
 			for _, rule := range declarer.CostRules() {
@@ -102,7 +103,7 @@ func estimate(t *testing.T, h *fake.Host, host, role string, sections map[string
 		{Name: "lb1", Address: "10.0.0.21", Groups: []string{"balancers"}, Sections: sections},
 		{Name: "backup1", Address: "10.0.0.31", Groups: []string{"backup"}, Sections: sections},
 	}}
-	var items []cost.Item
+	var items []costrule.Item
 	for _, rule := range c.Role(t, host, role).(cost.Declarer).CostRules() {
 		for _, item := range rule.Evaluate(t.Context(), c.Observer(t, host, role, h), changes) {
 			item.Host = host

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/roles"
 	"github.com/pgrun/pgrun/roles/internal/state/restorestate"
@@ -70,10 +71,10 @@ func TestScopesOfActions(t *testing.T) {
 		{Role: "pgbackrest", Action: "copy"}:       runner.AllHosts | runner.OneCluster,
 		{Role: "pgbackrest", Action: "expire"}:     runner.AllHosts | runner.OneCluster,
 		{Role: "pgbackrest", Action: "undo"}:       runner.AllHosts,
-		{Role: "pgbackrest", Action: "download"}:   runner.SharedMachines,
-		{Role: "pki", Action: "sign"}:              runner.AllHosts | runner.MaySign,
+		{Role: "pgbackrest", Action: "download"}:   platform.SharedMachines,
+		{Role: "pki", Action: "sign"}:              runner.AllHosts | platform.MaySign,
 		{Role: "etcd", Action: "reread"}:           runner.AllHosts,
-		{Role: "pgmonitor", Action: "forget"}:      runner.AllHosts | runner.OnWatchers,
+		{Role: "pgmonitor", Action: "forget"}:      runner.AllHosts | platform.OnWatchers,
 		{Role: "patroni", Action: "switchover"}:    runner.OneCluster,
 	} {
 		entry, _ := roles.Registry().Find(step.Role)

@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/roles"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -28,7 +29,7 @@ func TestRegistry(t *testing.T) {
 		} else if one == other {
 			t.Errorf("%s: all hosts share one section", entry.Name)
 		}
-		if _, ok := one.(runner.TurnKeeper); ok {
+		if _, ok := one.(platform.TurnKeeper); ok {
 			keepers++
 		}
 	}

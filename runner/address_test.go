@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -71,7 +72,7 @@ func TestCheckPorts(t *testing.T) {
 		"os":         "",
 	} {
 		var told []string
-		runner.CheckPorts(runner.NewView("main", host, nil, nil, func(key, message string, _ bool) {
+		platform.CheckPorts(runner.NewView("main", host, nil, nil, func(key, message string, _ bool) {
 			told = append(told, fmt.Sprintf("%s: %s", key, message))
 		}), role)
 		if got := strings.Join(told, "\n"); got != want {

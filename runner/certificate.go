@@ -1,9 +1,6 @@
 package runner
 
-import (
-	"context"
-	"errors"
-)
+import "context"
 
 // Certificate describes a certificate that a role's service presents to clients. The pki role issues it and decides its
 // names and location.
@@ -33,20 +30,6 @@ type SigningRequest struct {
 	// Request is a PKCS #10 request in DER. It proves that the host has the key.
 	Request []byte `json:"request"`
 }
-
-// Signer is the role that holds the CA key. It signs on the controller, or with --local in the process that runs the
-// roles.
-type Signer interface {
-	SecretValidator
-	// Kept returns the section's keys (settings) that stay on the controller and are never sent to a host.
-	Kept() []string
-	// Sign returns a PEM certificate for the view's host. The host may be compromised, so only the public key is taken
-	// from its request.
-	Sign(ctx context.Context, v *View, request SigningRequest) ([]byte, error)
-}
-
-// ErrUnsigned is returned by Target.Sign when the run has no Signer.
-var ErrUnsigned = errors.New("this run has no CA to sign certificates")
 
 // Certificates returns the certificates that the peer's roles need.
 func (p Peer) Certificates() []Certificate {

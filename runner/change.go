@@ -22,15 +22,8 @@ type KeyChange struct {
 	Since int `json:"since,omitempty"`
 }
 
-// ChangeKind says how a key has changed.
+// ChangeKind says how a key has changed: "added", "changed" or "removed".
 type ChangeKind string
-
-// The kinds of changes.
-const (
-	KeyAdded   ChangeKind = "added"
-	KeyChanged ChangeKind = "changed"
-	KeyRemoved ChangeKind = "removed"
-)
 
 // Cost is a consequence of a changed key that the operator should know of before it is applied.
 type Cost struct {

@@ -80,9 +80,6 @@ type Archive struct {
 	Vacant string `json:"vacant"`
 }
 
-// ArchiveTaken is the exit code of [Archive.Vacant] for an archive that belongs to another cluster.
-const ArchiveTaken = 6
-
 // Port is a port that a role's service listens on, or a portless IP protocol that it uses with other hosts.
 type Port struct {
 	Number int `json:"number"`

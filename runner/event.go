@@ -33,15 +33,7 @@ const (
 	EventHost    = "host"    // a host connected, became unreachable or left the run
 	EventChange  = "change"  // a key of the inventory has changed since the last revision, or has a cost (controller)
 	EventRecap   = "recap"   // the last event
-
-	// These events are logged when an EC2 instance finishes an attempt to configure itself. They carry ok, or the reason
-	// for the failure.
-	EventBoot     = "boot"
-	EventConverge = "converge"
 )
-
-// StepDiagnosis is the step of the events with which a run reports its closing diagnosis.
-const StepDiagnosis = "diagnosis"
 
 // Event is one thing that happened in a run. Workers send events, and --output json prints them. The controller always
 // sets host and play itself, ignoring the worker's values.

@@ -22,10 +22,10 @@ type Finding struct {
 	// Problem has the words: see With, Cure and Explain.
 	advice.Problem `json:"problem,omitzero"`
 	// Code is the kind of fault, such as "disk-full". Object tells faults of one kind apart: a mount point, a slot, a
-	// member. Together they are the finding's identity, so Object has no figure that changes. A library's role
-	// leaves Code empty: it becomes "other", and the fault is folded by Layer, Kind and Hosts.
-	Code   fault.Code `json:"code,omitempty"`
-	Object string     `json:"object,omitempty"`
+	// member. Together they are the finding's identity, so Object has no figure that changes. An empty Code
+	// becomes "other". A fault with a code that pgrun does not know is folded by Layer, Kind and Hosts.
+	Code   advice.Code `json:"code,omitempty"`
+	Object string      `json:"object,omitempty"`
 	// Query is the statement that the fault is about. It may hold users' data, so it is shown only with -v.
 	Query string `json:"query,omitempty"`
 	// Harm is what a client or a restore meets, in a few words and without the cause: `role "app" cannot log in`. The

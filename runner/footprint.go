@@ -3,9 +3,6 @@ package runner
 import (
 	"context"
 	"fmt"
-
-	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/modules"
 )
 
 // Footprint is a part of what a role has on its host. stop.yml stops its units, and destroy.yml removes all of it.
@@ -69,20 +66,4 @@ func (r Registry) Footprints(
 		all = append(all, own...)
 	}
 	return all, nil
-}
-
-// Downtime describes a host that stop.yml or destroy.yml has taken out of service.
-type Downtime struct {
-	// Refusal says why, and how to go on.
-	Refusal *advice.Problem
-	// Stopped is set if the host has stopped completely.
-	Stopped bool
-	// Ending is set while start.yml is unfinished. Other runs are allowed then, because it may need a repair.
-	Ending bool
-}
-
-// DowntimeKeeper is the role that records a downtime. The record is on each host, because etcd stops too.
-type DowntimeKeeper interface {
-	// Downtime returns nil for a host that is in service.
-	Downtime(ctx context.Context, r modules.Reader, cluster string) *Downtime
 }

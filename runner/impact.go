@@ -31,13 +31,5 @@ type Verdict struct {
 	LockSeconds int `json:"lock_seconds,omitempty"`
 }
 
-// VerdictState is the short form of a Verdict.
+// VerdictState is the short form of a Verdict: "yes", "partly", "no" or "unknown".
 type VerdictState string
-
-// The states of a verdict.
-const (
-	VerdictYes     VerdictState = "yes"
-	VerdictPartly  VerdictState = "partly" // for some clients, or up to a moment in the past
-	VerdictNo      VerdictState = "no"
-	VerdictUnknown VerdictState = "unknown"
-)

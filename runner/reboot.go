@@ -1,32 +1,6 @@
 package runner
 
-import (
-	"context"
-	"time"
-)
-
-// Rebooter is a role with rolling actions that may reboot their host. Such an action schedules the reboot and calls
-// Target.Again. The controller then reconnects, runs the role's ActionRebooted, and waits until the cluster is healthy.
-// It takes one cluster after the other, and refuses to reboot its own machine.
-type Rebooter interface {
-	// CanReboot must not depend on the role's section.
-	CanReboot(action string) bool
-	// MaxDowntime is how long the controller waits for the host.
-	MaxDowntime() time.Duration
-}
-
-const (
-	// ActionRebooted finishes a reboot. Its Early fails until the host has a new boot ID. In a play of its own, it is due
-	// on the hosts that an unfinished run has worked on.
-	ActionRebooted = "rebooted"
-	// ActionIdle refuses while work is running that the reboot of any host of the cluster could break, such as a backup.
-	ActionIdle = "idle"
-	// ActionAwaitIdle waits for that work.
-	ActionAwaitIdle = "await-idle"
-	// ActionStartable checks whether a role's services would start. The worker adds the findings of its Show to the role's
-	// status, and calls its Early before work that restarts them.
-	ActionStartable = "startable"
-)
+import "context"
 
 // Evacuator is a role that must prepare for a reboot of its host.
 type Evacuator interface {

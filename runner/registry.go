@@ -111,18 +111,3 @@ func (r Registry) Tell(host Peer, sections map[string]Role, view func(role strin
 	}
 	return host
 }
-
-// Adapter is a role whose defaults depend on another section of its host.
-type Adapter interface {
-	// Adapt returns the role with those defaults. It must not change the receiver, which hosts may share.
-	Adapt(sections map[string]Role) Role
-}
-
-// Adapt replaces each Adapter among a host's decoded sections.
-func Adapt(sections map[string]Role) {
-	for name, section := range sections {
-		if adapter, ok := section.(Adapter); ok {
-			sections[name] = adapter.Adapt(sections)
-		}
-	}
-}

@@ -28,27 +28,6 @@ func (c Watched) Networks(group string) (list []netip.Prefix) {
 	return list
 }
 
-// SourceReader is a role that has steps with the scope ReadsSource.
-type SourceReader interface {
-	// Tunnels returns the ways from this host to the source cluster, best first. The controller opens one of them.
-	Tunnels(v *View) []Tunnel
-}
-
-// Tunnel is a pair of helper commands whose standard streams the controller joins. So the two clusters need no
-// connection or credentials for each other, and the access ends with the run.
-type Tunnel struct {
-	Host   string   // of the source cluster
-	Server []string // runs on Host
-	Client []string // runs on this host, with the server's greeting as one more argument
-}
-
-// Replicator is a role with secrets that replication copies to a standby cluster. Both clusters must therefore use the
-// same values for them.
-type Replicator interface {
-	// Replicated returns the section keys of those secrets.
-	Replicated() []string
-}
-
 // Machine returns the name of the inventory host that owns this machine: the value of cluster.guest_of if it is set,
 // and otherwise the current host's name.
 func (v *View) Machine() string { return cmp.Or(v.Host.GuestOf, v.Host.Name) }
@@ -83,13 +62,6 @@ type Watched struct {
 	Next      string `json:"next,omitempty"`
 	// InRun is set if hosts of the cluster take part in this run.
 	InRun bool `json:"in_run,omitempty"`
-}
-
-// Rotator is an Authority whose CA can be rotated.
-type Rotator interface {
-	Authority
-	// NextAuthority returns the certificate (PEM) of the next CA, or "".
-	NextAuthority() string
 }
 
 // Collectors returns the addresses of the hosts that collect the cluster's metrics, whichever

@@ -2,26 +2,8 @@ package runner
 
 import (
 	"context"
-	"errors"
 	"slices"
-	"time"
 )
-
-// A role that sets Claims.Holds must have these actions. A host whose role sets Claims.AsksToHold can ask the
-// controller to run them while that host interrupts the leader.
-const (
-	// ActionHold pauses clients.
-	ActionHold = "hold"
-	// ActionRelease resumes them.
-	ActionRelease = "release"
-)
-
-// HoldLimit is the maximum time that clients are paused. When it expires, the pooler's host resumes them automatically,
-// even if the controller or the requesting host has died.
-const HoldLimit = 30 * time.Second
-
-// ErrNobodyHolds is returned by Target.Hold with --local, where no other host is reachable.
-var ErrNobodyHolds = errors.New("with --local no other host can be contacted")
 
 // Hold pauses the clients of the cluster's poolers until release is called, so that they see no errors while the leader
 // is down. Call it only while applying a change. An error is not fatal: the caller may proceed without the pause.
@@ -37,27 +19,14 @@ func (p Peer) Holds() bool {
 	return slices.ContainsFunc(p.Claims, func(c Claims) bool { return c.Holds })
 }
 
-// ActionStrike kills a service on its host to simulate a crash. The host restarts the service by itself. Only a step
-// with MayStrike may request it.
-const ActionStrike = "strike"
-
 // Strike simulates a crash by killing a service on another host of the cluster. Of the hosts that qualify for
 // ActionStrike, it picks the one with the lowest rank. It returns an error if nothing was killed. Call it only while
 // applying a change.
 func (t *Target) Strike(ctx context.Context) error { return t.engine.Strike(ctx) }
 
-// ErrNobodyOutside is returned by Target.Reach with --local, where reachability from outside cannot be tested.
-var ErrNobodyOutside = errors.New("this run is controlled from the host itself")
-
 // Reach tests whether the controller can open a new connection to this host. The existing connection is no proof of
 // that, because firewalls let established connections through. Call it only while applying a change.
 func (t *Target) Reach(ctx context.Context) error { return t.engine.Reach(ctx) }
-
-// ErrNoRelay is returned by Target.Fetch when no other host can be contacted.
-var ErrNoRelay = errors.New("this run cannot relay files between hosts")
-
-// MostRelayed is the maximum size in bytes of a file passed to Target.Offer.
-const MostRelayed = 4 << 20
 
 // EndRun ends the run successfully after the current play. Only steps with the scope OneCluster or BothSides may call
 // it.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner/consult"
 )
 
@@ -166,28 +165,6 @@ type Variable struct {
 // and only for the hosts of the run.
 type SecretValidator interface {
 	ValidateSecrets(v *View)
-}
-
-// Postponer is a role whose section can postpone restarts until an operator runs them.
-type Postponer interface {
-	PostponesRestarts() bool
-}
-
-// TurnKeeper is the role that provides a cluster's maintenance lock. The lock is a lease that only one host of the
-// cluster can hold at a time, however the run was started.
-type TurnKeeper interface {
-	// TakeTurn waits until this host holds the maintenance lock. rank orders the hosts that wait at the same time. The
-	// returned context is canceled when the lock is found to be lost. TakeTurn is never called in check mode, and writes
-	// to the cluster's store directly through h instead of using a step.
-	TakeTurn(ctx context.Context, t *Target, h modules.Host, what string, rank int) (held context.Context, turn Turn, err error)
-}
-
-// Turn is the maintenance lock, which this host holds until it calls Release.
-type Turn struct {
-	// Confirm checks with the store, just before a step, that this host still holds the lock. A host that was frozen for a
-	// while may have lost it without noticing.
-	Confirm func(ctx context.Context) error
-	Release func()
 }
 
 // Answering returns the action with which a role answers a query of other hosts. Like Show, it gets no secrets.

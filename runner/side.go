@@ -1,7 +1,5 @@
 package runner
 
-import "context"
-
 // Side is the current state of a cluster that has a partner (its standby or source cluster). The controller queries
 // both clusters, since they may be unable to reach each other.
 type Side struct {
@@ -15,11 +13,4 @@ type Side struct {
 	Standby bool `json:"standby,omitempty"`
 	// Settings holds the primary's server settings, in a run with the scope BothSides.
 	Settings map[string]string `json:"settings,omitempty"`
-}
-
-// SideReporter is the role that determines whether a cluster accepts writes.
-type SideReporter interface {
-	// Side is called before the first play. It may be called on any host, and the receiver holds only the role's defaults.
-	// It times out within seconds.
-	Side(ctx context.Context, o *Observer, withSettings bool) Side
 }

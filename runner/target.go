@@ -230,10 +230,6 @@ func (t *Target) Known(ctx context.Context, what string, read func(ctx context.C
 	return false, fmt.Errorf("%s: %w", what, err)
 }
 
-// EndsForAll is the hint shown when a Unanimous action refuses in the middle of site.yml.
-const EndsForAll = "the run ends here for all its hosts: if the inventory has other clusters, run site.yml for " +
-	"them with --limit"
-
 // Unreached returns the names of the peers that --limit excludes or that have failed in this run.
 func (o *Observer) Unreached(peers []Peer) []string {
 	var names []string

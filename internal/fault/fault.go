@@ -2,5 +2,7 @@
 // section in docs/troubleshooting.md. Scripts depend on the codes, so none is renamed.
 package fault
 
+import "github.com/pgrun/pgrun/advice"
+
 // Code names one kind of fault, in lower case with dashes.
-type Code string
+type Code = advice.Code

@@ -18,6 +18,6 @@ const (
 )
 
 // IsReplicated reports whether clients meet the fault on every member, although only the leader reports it.
-func (c Code) IsReplicated() bool {
+func IsReplicated(c Code) bool {
 	return c == PasswordExpired || c == LoginDenied || c == DatabaseClosed
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/internal/packages/bundle"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -34,10 +35,10 @@ func FindTraits(book *playbooks.Playbook, registry runner.Registry) Traits {
 			isShared = isShared || entry.Action == "" || entry.Action == bundle.DownloadAction
 		}
 	}
-	const pair = runner.BothSides | runner.EndsTwoPrimaries
-	isShared = isShared || scope&(pair|runner.OnWatchers|runner.SharedMachines) != 0
+	const pair = platform.BothSides | platform.EndsTwoPrimaries
+	isShared = isShared || scope&(pair|platform.OnWatchers|platform.SharedMachines) != 0
 	return Traits{
-		IsPerCluster: scope&runner.OneCluster != 0 || !isShared, IsPerMachine: scope&runner.SharedMachines != 0,
+		IsPerCluster: scope&runner.OneCluster != 0 || !isShared, IsPerMachine: scope&platform.SharedMachines != 0,
 		IsForTwoClusters: scope&pair != 0, IsResumed: scope&runner.AllHosts != 0, variables: variables,
 	}
 }

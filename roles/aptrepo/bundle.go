@@ -7,16 +7,16 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/modules/quote"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // BundleSettings tells the controller which bundle the host installs from, and where a new one comes from.
-func (r *Role) BundleSettings() bundle.Settings {
-	settings := bundle.Settings{From: r.origin(), IsFromSet: r.Source != sourceBundle || r.From != "", URIs: r.URIs}
+func (r *Role) BundleSettings() modules.PackageSource {
+	settings := modules.PackageSource{From: r.origin(), IsFromSet: r.Source != sourceBundle || r.From != "", URIs: r.URIs}
 	switch r.Source {
 	case sourceBundle:
 		settings.Path = r.Path
@@ -39,8 +39,8 @@ func (r *Role) origin() string {
 
 // BundleNeeds adds the small tools that several roles install when they first need them. With those in every bundle,
 // turning on the firewall or adding a locale takes no new one.
-func (r *Role) BundleNeeds(*runner.View) bundle.Needs {
-	return bundle.Needs{Required: r.Packages, Optional: []string{"locales", "nftables"}}
+func (r *Role) BundleNeeds(*runner.View) modules.PackageNeeds {
+	return modules.PackageNeeds{Required: r.Packages, Optional: []string{"locales", "nftables"}}
 }
 
 func usesBundle(v *runner.View) bool { return runner.Section[*Role](v).Source == sourceBundle }

@@ -123,7 +123,7 @@ func (j *bundleJob) findChange(ctx context.Context, _ modules.Reader) (*modules.
 		Deadline: download.Deadline, Apply: j.transfer,
 	}
 	if j.workspace == nil {
-		var all bundle.Needs
+		var all modules.PackageNeeds
 		for _, needs := range j.client.Needs {
 			all = all.Add(needs)
 		}

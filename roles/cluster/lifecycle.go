@@ -3,14 +3,15 @@ package cluster
 import (
 	"context"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/footprint"
 	"github.com/pgrun/pgrun/roles/internal/state/downtime"
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Downtime implements runner.DowntimeKeeper.
-func (*Role) Downtime(ctx context.Context, r modules.Reader, name string) *runner.Downtime {
+// Downtime implements platform.DowntimeKeeper.
+func (*Role) Downtime(ctx context.Context, r modules.Reader, name string) *platform.Downtime {
 	return downtime.FindDowntime(ctx, r, name)
 }
 

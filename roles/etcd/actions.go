@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/host/checkmode"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/drillkit"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/naming"
@@ -137,7 +138,7 @@ func (m *member) statusFacts(ctx context.Context, o *runner.Observer) ([]runner.
 // strikeAction kills the etcd leader for `pgrun drill --kill etcd`.
 func (r *Role) strikeAction() runner.Action {
 	return runner.Action{
-		Name: runner.ActionStrike, Takes: drillkit.DrillVariables(),
+		Name: platform.ActionStrike, Takes: drillkit.DrillVariables(),
 		Due: func(ctx context.Context, o *runner.Observer) (string, error) {
 			if drillkit.Killed(o) != drillkit.Etcd {
 				return "", nil

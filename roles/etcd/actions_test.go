@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/internal/packages/versions"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/runner"
@@ -208,7 +209,7 @@ func TestADrillKillsTheLeader(t *testing.T) {
 		h.SetUnit(modules.Unit{Name: unit, ActiveState: "active"})
 		h.Say("", "systemd-run")
 		h.Say("", "systemctl")
-		strike := in.Action(t, name, Name, runner.ActionStrike)
+		strike := in.Action(t, name, Name, platform.ActionStrike)
 		if why, err := strike.Due(t.Context(), in.Observer(t, name, Name, h)); err != nil || why != want {
 			t.Errorf("%s: %q, %v", name, why, err)
 		}

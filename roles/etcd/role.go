@@ -16,6 +16,7 @@ import (
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/host/checkmode"
 	"github.com/pgrun/pgrun/internal/host/datadir"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/etcd/journalkey"
 	"github.com/pgrun/pgrun/modules"
@@ -155,7 +156,8 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 }
 
 // TakeTurn waits until this host holds the cluster's maintenance lock.
-func (r *Role) TakeTurn(ctx context.Context, t *runner.Target, h modules.Host, what string, rank int) (context.Context, runner.Turn, error) {
+func (r *Role) TakeTurn(ctx context.Context, t *runner.Target, h modules.Host, what string, rank int,
+) (context.Context, platform.Turn, error) {
 	return turn.Take(ctx, t, clientOf(h.Send, nearestFirst(t.View)), what, rank)
 }
 
@@ -191,9 +193,9 @@ func nearestFirst(v *runner.View) []founding.Member {
 }
 
 var (
-	_ runner.Publisher     = (*Role)(nil)
-	_ runner.TurnKeeper    = (*Role)(nil)
-	_ runner.JournalKeeper = (*Role)(nil)
+	_ runner.Publisher       = (*Role)(nil)
+	_ platform.TurnKeeper    = (*Role)(nil)
+	_ platform.JournalKeeper = (*Role)(nil)
 )
 
 // Validate reports settings that would keep the cluster from starting or make it unsafe.

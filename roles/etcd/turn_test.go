@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/runner"
 )
 
 // A member uses its own etcd; any other host uses the first member in the inventory.
@@ -14,7 +14,7 @@ func TestLockUsesTheNearestMember(t *testing.T) {
 		h := fake.New()
 		threeHealthy("db1").serveOn(h)
 		target, _ := newInventory("").Target(t, host, Name, h, false)
-		_, turn, err := newInventory("").Role(t, host, Name).(runner.TurnKeeper).TakeTurn(t.Context(), target, h, "restart",
+		_, turn, err := newInventory("").Role(t, host, Name).(platform.TurnKeeper).TakeTurn(t.Context(), target, h, "restart",
 			0)
 		if err != nil {
 			t.Fatal(err)

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/runner"
 )
 
 const (
@@ -117,7 +117,7 @@ func (m loadStep) connectivityCheck(ctx context.Context, h modules.Host) (func(c
 	defer cancel()
 	err := m.target.Reach(bounded)
 	// With --local, inbound access cannot be tested.
-	alone := errors.Is(err, runner.ErrNobodyOutside)
+	alone := errors.Is(err, platform.ErrNobodyOutside)
 	if err != nil && !alone {
 		return nil, modules.Hint(fmt.Errorf("pgrun cannot connect to this host a second time, "+
 			"so it could not confirm that the new rules let pgrun in. Nothing was changed: %w", err),

@@ -2,11 +2,12 @@ package firewall
 
 import (
 	"github.com/pgrun/pgrun/internal/change/cost"
+	"github.com/pgrun/pgrun/runner/costrule"
 )
 
 // CostRules declares to the engine what a change of each key costs.
-func (*Role) CostRules() []cost.Rule {
-	return []cost.Rule{
+func (*Role) CostRules() []costrule.Rule {
+	return []costrule.Rule{
 		cost.Clients("firewall.enabled", cost.IsEnabled,
 			"refuses new connections, except to SSH, the cluster's services and firewall.allow"),
 		cost.Clients("firewall.allow", cost.HasLostEntry, "refuses new connections that only a former entry admitted"),

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
@@ -140,10 +141,10 @@ func TestADrillKillsTheBalancer(t *testing.T) {
 		b.Say("", "systemd-run")
 		b.Say("", "systemctl")
 		c.Given = map[string]string{"kill": kill}
-		if why := dueReason(t, c, b, runner.ActionStrike); why != want {
+		if why := dueReason(t, c, b, platform.ActionStrike); why != want {
 			t.Errorf("--kill %s: %q", kill, why)
 		}
-		if done := runAction(t, c, b, runner.ActionStrike); !strings.Contains(done, "--signal=KILL haproxy.service") ||
+		if done := runAction(t, c, b, platform.ActionStrike); !strings.Contains(done, "--signal=KILL haproxy.service") ||
 			strings.Contains(done, "job stop") {
 			t.Errorf("it did\n%s", done)
 		}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/hostcmd/balancer"
-	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
@@ -298,9 +297,9 @@ func checkBackends(ctx context.Context, t *runner.Target) error {
 }
 
 // BundleNeeds returns the version that the inventory pins.
-func (r *Role) BundleNeeds(*runner.View) bundle.Needs {
+func (r *Role) BundleNeeds(*runner.View) modules.PackageNeeds {
 	if r.Version == "" {
-		return bundle.Needs{}
+		return modules.PackageNeeds{}
 	}
-	return bundle.Needs{Required: []string{"haproxy=" + r.Version}}
+	return modules.PackageNeeds{Required: []string{"haproxy=" + r.Version}}
 }

@@ -11,11 +11,12 @@ import (
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/change/cost"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/costrule"
 )
 
 // CostRules declares to the engine what a change of each key costs.
-func (r *Role) CostRules() []cost.Rule {
-	return []cost.Rule{
+func (r *Role) CostRules() []costrule.Rule {
+	return []costrule.Rule{
 		{
 			Keys: "haproxy.writes_port haproxy.replicas_port haproxy.*synchronous_port haproxy.direct_port haproxy.bind",
 			Kind: runner.CostClients, Measure: r.measureClosedEndpoints,
@@ -36,7 +37,7 @@ var (
 )
 
 // measureClosedEndpoints compares the ports and addresses in the present configuration with the wanted ones.
-func (r *Role) measureClosedEndpoints(ctx context.Context, e *cost.Estimate) error {
+func (r *Role) measureClosedEndpoints(ctx context.Context, e *costrule.Estimate) error {
 	text, err := e.ReadOwnFile(ctx, configPath)
 	if err != nil {
 		return err
@@ -59,7 +60,7 @@ func (r *Role) measureClosedEndpoints(ctx context.Context, e *cost.Estimate) err
 }
 
 // measureBinding adds the cost of an address, or a wildcard, on which HAProxy would stop listening.
-func (r *Role) measureBinding(ctx context.Context, e *cost.Estimate, former string) {
+func (r *Role) measureBinding(ctx context.Context, e *costrule.Estimate, former string) {
 	bindings := r.listBindings(e.View)
 	isKept := func(host string) bool {
 		wildcard := "*"
@@ -79,8 +80,8 @@ func (r *Role) measureBinding(ctx context.Context, e *cost.Estimate, former stri
 	if isWildcard {
 		former = "the addresses that are not listed"
 	}
-	e.Add(cost.Item{
-		Key: "haproxy.bind", Text: "cuts off the clients of " + former + " (" + cost.Sessions + ")",
+	e.Add(costrule.Item{
+		Key: "haproxy.bind", Text: "cuts off the clients of " + former + " (" + costrule.Sessions + ")",
 		Sessions: sessions, IsEndless: !isWildcard || sessions != 0,
 	})
 }
@@ -90,7 +91,7 @@ func (r *Role) isClientPort(v *runner.View, local netip.AddrPort) bool {
 }
 
 // measureRefusedNetworks counts the clients that the present configuration admits, and the wanted one does not.
-func (r *Role) measureRefusedNetworks(ctx context.Context, e *cost.Estimate) error {
+func (r *Role) measureRefusedNetworks(ctx context.Context, e *costrule.Estimate) error {
 	text, err := e.ReadOwnFile(ctx, configPath)
 	if err != nil {
 		return err
@@ -118,8 +119,8 @@ func (r *Role) measureRefusedNetworks(ctx context.Context, e *cost.Estimate) err
 			client := remote.Addr()
 			return former.Contains(client) && !isAdmitted(client, client.BitLen()) && r.isClientPort(e.View, local)
 		})
-		e.Add(cost.Item{
-			Key: key, Text: fmt.Sprintf("HAProxy no longer admits all of %s (%s affected)", former, cost.Sessions),
+		e.Add(costrule.Item{
+			Key: key, Text: fmt.Sprintf("HAProxy no longer admits all of %s (%s affected)", former, costrule.Sessions),
 			Sessions: sessions, IsEndless: sessions != 0,
 		})
 	}
@@ -127,7 +128,7 @@ func (r *Role) measureRefusedNetworks(ctx context.Context, e *cost.Estimate) err
 }
 
 // measureNewPools adds the cost of ports that led to PostgreSQL, and will lead to the poolers on the database hosts.
-func (r *Role) measureNewPools(ctx context.Context, e *cost.Estimate) error {
+func (r *Role) measureNewPools(ctx context.Context, e *costrule.Estimate) error {
 	text, err := e.ReadOwnFile(ctx, configPath)
 	if err != nil || text == "" {
 		return err
@@ -140,7 +141,7 @@ func (r *Role) measureNewPools(ctx context.Context, e *cost.Estimate) error {
 		}
 		pooler := fmt.Sprintf("server %s %s:%d ", p.Name, formatHost(doors[i].Address), doors[i].Port)
 		if strings.Contains(text, "server "+p.Name+" ") && !strings.Contains(text, pooler) {
-			e.Add(cost.Item{Key: "groups.poolers", Text: r.describeNewPools(e.View)})
+			e.Add(costrule.Item{Key: "groups.poolers", Text: r.describeNewPools(e.View)})
 			break
 		}
 	}

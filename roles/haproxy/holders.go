@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/internal/change/cost"
+	"github.com/pgrun/pgrun/internal/host/procfs"
 	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/psql"
@@ -49,7 +49,7 @@ func (r *Role) findBusiestClient(ctx context.Context, o *runner.Observer, proxy 
 		return busiest, 0
 	}
 	counts := map[netip.Addr]int{}
-	_ = cost.VisitConnections(ctx, o, func(local, remote netip.AddrPort) { // without them, no address is named
+	_ = procfs.VisitConnections(ctx, o, func(local, remote netip.AddrPort) { // without them, no address is named
 		if int(local.Port()) != listeners[at].Port {
 			return
 		}

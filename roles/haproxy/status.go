@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/drillkit"
 	"github.com/pgrun/pgrun/roles/internal/virtual"
 	"github.com/pgrun/pgrun/runner"
@@ -62,7 +63,7 @@ func listRouted(lines []statsRow, proxy string) (servers []string, isFallback bo
 // strikeAction kills a balancer for `pgrun drill --kill balancer`: the one with the virtual IP, or else the first.
 func (r *Role) strikeAction() runner.Action {
 	return runner.Action{
-		Name: runner.ActionStrike, Takes: drillkit.DrillVariables(),
+		Name: platform.ActionStrike, Takes: drillkit.DrillVariables(),
 		Due: func(_ context.Context, o *runner.Observer) (string, error) {
 			if drillkit.Killed(o) != drillkit.Balancer {
 				return "", nil

@@ -11,11 +11,12 @@ import (
 	"github.com/pgrun/pgrun/internal/change/cost"
 	"github.com/pgrun/pgrun/roles/internal/virtual"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/costrule"
 )
 
 // CostRules declares to the engine what a change of each key costs.
-func (r *Role) CostRules() []cost.Rule {
-	return []cost.Rule{
+func (r *Role) CostRules() []costrule.Rule {
+	return []costrule.Rule{
 		{Keys: "keepalived.virtual_*", Kind: runner.CostClients, Measure: r.measureAddresses},
 		cost.Clients("keepalived.interface", nil, "may move the virtual IPs, which ends their sessions"),
 	}
@@ -26,7 +27,7 @@ const electionTime = 3 * time.Second
 
 var addressLine = regexp.MustCompile(`(?m)^ +([0-9a-f.:]+)(?:/\d+)? dev `)
 
-func (r *Role) measureAddresses(ctx context.Context, e *cost.Estimate) error {
+func (r *Role) measureAddresses(ctx context.Context, e *costrule.Estimate) error {
 	text, err := e.ReadOwnFile(ctx, virtual.Keepalived().Config)
 	if err != nil {
 		return err
@@ -39,7 +40,7 @@ func (r *Role) measureAddresses(ctx context.Context, e *cost.Estimate) error {
 	}
 	e.AddRemovedVirtualIPs(ctx, "keepalived.virtual_ips", present)
 	if text != "" && !strings.Contains(text, fmt.Sprintf("virtual_router_id %d\n", r.routerID())) {
-		e.Add(cost.Item{
+		e.Add(costrule.Item{
 			Key: e.ChooseKey("", "keepalived.virtual_ips"), Outage: electionTime,
 			Text: "the new router ID takes all virtual IPs down for about 3 s",
 		})

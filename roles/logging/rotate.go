@@ -3,7 +3,6 @@ package logging
 import (
 	"context"
 
-	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/aptrepo"
@@ -44,8 +43,8 @@ func ensureRotation(ctx context.Context, t *runner.Target) error {
 }
 
 // BundleNeeds returns the packages that a bundle must have for the role.
-func (r *Role) BundleNeeds(*runner.View) bundle.Needs {
-	needs := bundle.Needs{Required: []string{logrotate}}
+func (r *Role) BundleNeeds(*runner.View) modules.PackageNeeds {
+	needs := modules.PackageNeeds{Required: []string{logrotate}}
 	if r.Forward != "" {
 		needs.Required = append(needs.Required, rsyslogPackages()...)
 	}

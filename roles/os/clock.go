@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
-	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/reload"
@@ -118,9 +117,9 @@ func removeTimeServers(ctx context.Context, t *runner.Target) error {
 }
 
 // BundleNeeds returns chrony, which only a host without another time daemon gets.
-func (r *Role) BundleNeeds(*runner.View) bundle.Needs {
+func (r *Role) BundleNeeds(*runner.View) modules.PackageNeeds {
 	if len(r.TimeServers) == 0 {
-		return bundle.Needs{}
+		return modules.PackageNeeds{}
 	}
-	return bundle.Needs{Optional: []string{"chrony"}}
+	return modules.PackageNeeds{Optional: []string{"chrony"}}
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
-	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/packaged"
@@ -210,9 +209,9 @@ func (*Role) Evacuation() runner.Evacuation {
 }
 
 // BundleNeeds leaves it to the sources which of the distributions' names for the agents a bundle has.
-func (r *Role) BundleNeeds(*runner.View) bundle.Needs {
+func (r *Role) BundleNeeds(*runner.View) modules.PackageNeeds {
 	common := r.aptPackages(runner.Facts{OS: "debian"}).Names
-	return bundle.Needs{Optional: slices.DeleteFunc(r.claimedPackages(), func(name string) bool {
+	return modules.PackageNeeds{Optional: slices.DeleteFunc(r.claimedPackages(), func(name string) bool {
 		return slices.Contains(common, name) && slices.Contains(r.aptPackages(runner.Facts{OS: "ubuntu"}).Names, name)
 	})}
 }

@@ -7,18 +7,19 @@ import (
 	"github.com/pgrun/pgrun/internal/change/cost"
 	"github.com/pgrun/pgrun/roles/internal/virtual"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/costrule"
 )
 
 // CostRules declares to the engine what a change of each key costs.
-func (*Role) CostRules() []cost.Rule {
-	return []cost.Rule{
+func (*Role) CostRules() []costrule.Rule {
+	return []costrule.Rule{
 		{Keys: "pacemaker.virtual_ips", Kind: runner.CostClients, Measure: measureRemovedAddresses},
 		cost.Clients("pacemaker.interface", nil, "may move the virtual IPs, which ends their sessions"),
 		cost.Clients("pacemaker.fencing.agent", cost.Becomes(""), "lets two balancers hold the virtual IPs at once"),
 	}
 }
 
-func measureRemovedAddresses(ctx context.Context, e *cost.Estimate) error {
+func measureRemovedAddresses(ctx context.Context, e *costrule.Estimate) error {
 	state, err := e.Unit(ctx, virtual.Pacemaker().Unit)
 	if err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/pg/pgusers"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
@@ -53,7 +54,7 @@ func (r *run) runAdmit(ctx context.Context, t *runner.Target) error {
 	case runner.IsRefused(err):
 		// Stop the run on all hosts. Otherwise a new repository would get a backup of the empty cluster, and a restore would
 		// prefer that backup.
-		return modules.Hint(err, runner.EndsForAll)
+		return modules.Hint(err, platform.EndsForAll)
 	case runner.IsRefused(r.admission.withheld):
 		return r.admission.withheld
 	default: // after a disaster, a firewall, a newer version or an unmounted disk are all likely causes
@@ -101,7 +102,7 @@ func checkVacant(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	stderr := strings.TrimSpace(exit.Stderr)
-	if exit.Code == runner.ArchiveTaken {
+	if exit.Code == platform.ArchiveTaken {
 		return runner.Refusing("the cluster is empty, and stays closed to applications").
 			Because("%s", stderr).
 			Next("to restore those backups into this cluster, run `pgrun restore.yml -e latest=true`")

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/procedure/attach"
 	"github.com/pgrun/pgrun/roles/patroni"
@@ -39,7 +40,7 @@ func archivedCluster(t *testing.T, codes ...int) (roletest.Cluster, *machine) {
 
 // Data that applications write to an empty cluster on new hosts would be lost when its backups are restored.
 func TestApplicationsWaitForTheArchive(t *testing.T) {
-	const taken, silent = runner.ArchiveTaken, 1
+	const taken, silent = platform.ArchiveTaken, 1
 	for _, x := range []struct {
 		name        string
 		codes       []int

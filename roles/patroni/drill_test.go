@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/procedure/attach"
@@ -40,7 +41,7 @@ func TestDrill(t *testing.T) {
 				apply(t, in, "db2", m, false)
 				var killed atomic.Pointer[time.Time]
 				in.Hold = func(_ context.Context, action string) error {
-					if action != runner.ActionStrike {
+					if action != platform.ActionStrike {
 						t.Errorf("asks for %s", action)
 					}
 					now := time.Now()

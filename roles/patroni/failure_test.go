@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
@@ -162,7 +162,7 @@ func TestAWaitEndsWithItsCause(t *testing.T) {
 				}
 				target, steps := in.Target(t, "db2", "patroni", m, false)
 				began := time.Now()
-				err := do(runner.WithBegan(t.Context(), began), target)
+				err := do(platform.WithBegan(t.Context(), began), target)
 				if (err == nil) != (c.cause == "") || !strings.Contains(fmt.Sprint(err), c.cause) {
 					t.Errorf("it ended with %v, want %q", err, c.cause)
 				}
@@ -248,7 +248,7 @@ func TestOnlyLinesOfThisRunExplainASetting(t *testing.T) {
 		m.server.drops = "maintenance_work_mem"
 		in := fastLoopCluster(map[string]string{"postgres": "parameters: {maintenance_work_mem: 1PB}"})
 		target, _ := in.Target(t, "db1", "patroni", m, false)
-		said := fmt.Sprint(in.Role(t, "db1", "patroni").Apply(runner.WithBegan(t.Context(), time.Now()), target))
+		said := fmt.Sprint(in.Role(t, "db1", "patroni").Apply(platform.WithBegan(t.Context(), time.Now()), target))
 		if !strings.Contains(said, "Removing integer parameter") || strings.Contains(said, "Failed to bootstrap") {
 			t.Error(said)
 		}

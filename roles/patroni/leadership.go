@@ -17,6 +17,7 @@ import (
 	"github.com/pgrun/pgrun/internal/base/neterr"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
@@ -163,9 +164,9 @@ func findStuckElection(ctx context.Context, o *runner.Observer, s rest.Snapshot)
 		Explain("Patroni logged: %s", strings.Join(reasons[:min(len(reasons), 3)], "; "))}
 }
 
-var _ runner.Elector = (*Role)(nil)
+var _ platform.Elector = (*Role)(nil)
 
-// Leads implements runner.Elector: it reports whether this host is the primary.
+// Leads implements platform.Elector: it reports whether this host is the primary.
 func (*Role) Leads(ctx context.Context, r modules.Reader) (bool, error) {
 	api, err := configuredAPI(ctx, r)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -44,9 +44,14 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	return (&run{Role: r}).applyMember(ctx, t)
 }
 
-// Seam begins a run, and returns the role's actions with what pgrun's procedures use. The registry calls it; it is no
-// part of the library's API.
-func (r *Role) Seam(hooks seam.MemberHooks) seam.Member {
+// Open returns the section as pgrun's procedures use it. Only the registry has a use for that.
+func Open(r *Role) runner.Role { return opened{r} }
+
+type opened struct{ *Role }
+
+// Seam begins a run, and returns the role's actions with what pgrun's procedures use.
+func (o opened) Seam(hooks seam.MemberHooks) seam.Member {
+	r := o.Role
 	own := &run{Role: r, hooks: hooks}
 	return seam.Member{
 		Apply: own.applyMember, Actions: own.listActions, Work: own.maintenanceWork(), Follower: own.asFollower(),

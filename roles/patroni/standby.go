@@ -5,6 +5,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	hostcmd "github.com/pgrun/pgrun/internal/hostcmd/region"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/copyplan"
@@ -19,8 +20,8 @@ import (
 )
 
 var (
-	_ runner.Replicator   = (*Role)(nil)
-	_ runner.SideReporter = (*Role)(nil)
+	_ platform.Replicator   = (*Role)(nil)
+	_ platform.SideReporter = (*Role)(nil)
 )
 
 // Side reports whether the cluster accepts writes.

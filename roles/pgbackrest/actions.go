@@ -6,6 +6,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/logs/history"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/internal/status/audit"
@@ -50,9 +51,9 @@ func (r *Role) Actions() []runner.Action {
 	actions = append(actions, backupstatus.StartableAction(r.serviceSpec, r.Wanted))
 	return append(append(actions, service.Reload(r.serviceSpec),
 		runner.Action{Name: "check", Wanted: r.Wanted, Unanimous: true, Do: r.runPreflight},
-		runner.Action{Name: runner.ActionIdle, Wanted: r.takesBackups, Do: r.refuseRebootDuringBackup},
+		runner.Action{Name: platform.ActionIdle, Wanted: r.takesBackups, Do: r.refuseRebootDuringBackup},
 		runner.Answering(queries.Idle, queries.Object(refuseDuringBackup)).Where(r.takesBackups),
-		runner.Action{Name: runner.ActionAwaitIdle, Wanted: r.takesBackups, Do: r.awaitBackup},
+		runner.Action{Name: platform.ActionAwaitIdle, Wanted: r.takesBackups, Do: r.awaitBackup},
 		runner.Action{Name: "archivable", Wanted: r.backsUpToOneOfSeveral, Unanimous: true, Do: r.checkArchivable},
 		runner.Action{Name: "archive", Wanted: r.Wanted, Alike: installedVersion, SameVersion: true,
 			Do: withLocales(r.ensureArchive)},

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/modules"
@@ -225,7 +226,7 @@ func (r *Role) checkArchivable(ctx context.Context, t *runner.Target) error {
 			err = refusePartialRun(ctx, t, p)
 		}
 		if err != nil {
-			return modules.Hint(err, runner.EndsForAll)
+			return modules.Hint(err, platform.EndsForAll)
 		}
 	}
 	return nil

@@ -6,11 +6,12 @@ import (
 	"github.com/pgrun/pgrun/internal/change/cost"
 	"github.com/pgrun/pgrun/roles/internal/backups/retention"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/costrule"
 )
 
 // CostRules declares to the engine what a change of each key costs.
-func (r *Role) CostRules() []cost.Rule {
-	return []cost.Rule{
+func (r *Role) CostRules() []costrule.Rule {
+	return []costrule.Rule{
 		{
 			Keys: "pgbackrest.keep_* pgbackrest.options.*.repo-retention-diff pgbackrest.*folder pgbackrest.s3.bucket " +
 				"pgbackrest.s3.endpoint groups.backup",
@@ -23,7 +24,7 @@ func (r *Role) CostRules() []cost.Rule {
 	}
 }
 
-func (r *Role) measureLostBackups(ctx context.Context, e *cost.Estimate) error {
+func (r *Role) measureLostBackups(ctx context.Context, e *costrule.Estimate) error {
 	present, err := e.ReadOwnFile(ctx, layoutOf(e.View).Config())
 	if err != nil {
 		return err

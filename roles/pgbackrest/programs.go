@@ -5,7 +5,6 @@ import (
 
 	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
-	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
@@ -71,6 +70,6 @@ func (r *Role) backupSettings(v *runner.View, facts runner.Facts) backup.Setting
 }
 
 // BundleNeeds returns the optional packages of the server on a backup host.
-func (*Role) BundleNeeds(v *runner.View) bundle.Needs {
-	return bundle.Needs{Optional: aptPackages(v).Optional}
+func (*Role) BundleNeeds(v *runner.View) modules.PackageNeeds {
+	return modules.PackageNeeds{Optional: aptPackages(v).Optional}
 }

@@ -13,8 +13,13 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Seam returns what pgrun's procedures use of the role. It is no part of the library's API.
-func (r *Role) Seam() seam.Backups {
+// Open returns the section as pgrun's procedures use it. Only the registry has a use for that.
+func Open(r *Role) runner.Role { return opened{r} }
+
+type opened struct{ *Role }
+
+// Seam returns what pgrun's procedures use of the role.
+func (r opened) Seam() seam.Backups {
 	return seam.Backups{
 		TakesBackups: r.takesBackups, ListRepositories: listRepositories, ListTargets: r.describeTargets,
 		ListUnits: r.listBackupUnits, RenewMetrics: renewMetrics, Copy: r.copyAction,

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/pg/pgusers"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/internal/status/audit"
@@ -145,8 +146,8 @@ func (r *Role) Actions() []runner.Action {
 			Do: func(ctx context.Context, t *runner.Target) error {
 				return t.Ensure(ctx, aptPackages(t.View))
 			}},
-		runner.Action{Name: runner.ActionHold, Wanted: pooling.IsOnBalancer, Do: r.holdClients},
-		runner.Action{Name: runner.ActionRelease, Wanted: pooling.IsOnBalancer, Due: releaseDue, Do: r.releaseClients},
+		runner.Action{Name: platform.ActionHold, Wanted: pooling.IsOnBalancer, Do: r.holdClients},
+		runner.Action{Name: platform.ActionRelease, Wanted: pooling.IsOnBalancer, Due: releaseDue, Do: r.releaseClients},
 		endpoints.ImportAction("poolers", r.describePooler),
 	)
 }

@@ -10,13 +10,14 @@ import (
 	"github.com/pgrun/pgrun/internal/change/cost"
 	"github.com/pgrun/pgrun/roles/internal/logins"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/costrule"
 )
 
 const modeKeys = "pgbouncer.pool_mode pgbouncer.databases[*].pool_mode pgbouncer.roles[*].pool_mode"
 
 // CostRules declares to the engine what a change of each key costs.
-func (r *Role) CostRules() []cost.Rule {
-	return []cost.Rule{
+func (r *Role) CostRules() []costrule.Rule {
+	return []costrule.Rule{
 		{Keys: "pgbouncer.port", Kind: runner.CostClients, Measure: r.measureClosedPort},
 		{Keys: "postgres.hba cluster.networks haproxy.client_networks pki.required", Kind: runner.CostClients,
 			Measure: r.measureLockouts},
@@ -34,7 +35,7 @@ func (r *Role) CostRules() []cost.Rule {
 
 var listenPortLine = regexp.MustCompile(`(?m)^listen_port = (\d+)$`)
 
-func (r *Role) measureClosedPort(ctx context.Context, e *cost.Estimate) error {
+func (r *Role) measureClosedPort(ctx context.Context, e *costrule.Estimate) error {
 	text, err := e.ReadOwnFile(ctx, configPath)
 	if err != nil {
 		return err
@@ -47,7 +48,7 @@ func (r *Role) measureClosedPort(ctx context.Context, e *cost.Estimate) error {
 }
 
 // measureLockouts counts the clients that the pooler's present rules admit, and the wanted ones reject.
-func (r *Role) measureLockouts(ctx context.Context, e *cost.Estimate) error {
+func (r *Role) measureLockouts(ctx context.Context, e *costrule.Estimate) error {
 	present, err := e.ReadOwnFile(ctx, hbaPath)
 	wanted := renderHBA(e.View)
 	if err != nil || present == "" || present == wanted {
@@ -64,7 +65,8 @@ func (r *Role) measureLockouts(ctx context.Context, e *cost.Estimate) error {
 			logins.Session{Role: c["user"], Database: c["database"], Address: address.Unmap(), HasTLS: c["tls"] != ""})
 	}
 	if count := logins.CountLockouts(sessions, strings.Split(present, "\n"), strings.Split(wanted, "\n")); count > 0 {
-		e.Add(cost.Item{Key: e.ChooseKey("", "postgres.hba"), Text: "PgBouncer keeps " + cost.Sessions + " from reconnecting",
+		e.Add(costrule.Item{Key: e.ChooseKey("", "postgres.hba"),
+			Text:     "PgBouncer keeps " + costrule.Sessions + " from reconnecting",
 			Sessions: count, IsEndless: true})
 	}
 	return nil

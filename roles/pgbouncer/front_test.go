@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles"
 	probes "github.com/pgrun/pgrun/roles/internal/pooling"
 	"github.com/pgrun/pgrun/roles/pki"
-	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
@@ -148,33 +148,33 @@ func TestClientsWait(t *testing.T) {
 		}
 		return h.Log()
 	}
-	log := act(runner.ActionHold)
+	log := act(platform.ActionHold)
 	if armed, paused := strings.Index(log, "--on-active=30"), strings.Index(log, "pooler-pause"); armed < 0 ||
 		paused < armed || strings.Contains(log, "exec systemctl kill") {
 		t.Errorf("%s", log)
 	}
-	log = act(runner.ActionHold) // the run before this one died
+	log = act(platform.ActionHold) // the run before this one died
 	if resumed, paused := strings.Index(log, "exec systemctl kill"), strings.Index(log, "pooler-pause"); resumed < 0 ||
 		paused < resumed {
 		t.Errorf("%s", log)
 	}
-	release := c.Action(t, "lb1", "pgbouncer", runner.ActionRelease)
+	release := c.Action(t, "lb1", "pgbouncer", platform.ActionRelease)
 	if why, err := release.Due(t.Context(), c.Observer(t, "lb1", "pgbouncer", h)); err != nil || why == "" {
 		t.Errorf("due: %q, %v", why, err)
 	}
 	h.Serve("GET", "http://10.0.0.11:8008/primary", 200, `{"state":"running","role":"primary"}`)
 	h.Say("1\n# be_id be_name srv_id srv_name srv_addr srv_op_state\n3 writes 1 db1 10.0.0.11 2 0\n", "/usr/bin/pgrun")
-	log = act(runner.ActionRelease)
+	log = act(platform.ActionRelease)
 	if told, on := strings.Index(log, "health up"), strings.Index(log, "--signal=USR2"); told < 0 || on < told || !strings.Contains(log, "job stop pgrun-release-clients.timer") {
 		t.Errorf("%s", log)
 	}
-	act(runner.ActionHold)
+	act(platform.ActionHold)
 	h.Answer(func(modules.Command) (string, error) { // the timer fires at the same moment
 		h.SetUnit(modules.Unit{Name: timer, LoadState: "not-found", ActiveState: "inactive"})
 		return "", nil
 	}, "systemctl", "kill")
 	h.OnJob(timer, func(string) error { return errors.New("not loaded") })
-	act(runner.ActionRelease)
+	act(platform.ActionRelease)
 }
 
 // A pause that somebody made by hand is not ended, neither by pgrun nor by its timer.
@@ -189,14 +189,15 @@ func TestAnotherPauseIsKept(t *testing.T) {
 		return "", fake.Exit(1, "ERROR:  already suspended/paused")
 	}, "/usr/bin/pgrun", "__host", "pooler-pause")
 	target, _ := c.Target(t, "lb1", "pgbouncer", h, false)
-	err := c.Action(t, "lb1", "pgbouncer", runner.ActionHold).Do(t.Context(), target)
+	err := c.Action(t, "lb1", "pgbouncer", platform.ActionHold).Do(t.Context(), target)
 	if err == nil || !strings.Contains(err.Error(), "somebody else has paused this PgBouncer") || !strings.Contains(h.Log(), "job stop pgrun-release-clients.timer") {
 		t.Errorf("%v\n%s", err, h.Log())
 	}
 	h.SetUnit(modules.Unit{Name: "pgrun-release-clients.timer", LoadState: "not-found", ActiveState: "inactive"})
 	h.Serve("GET", "http://10.0.0.11:8008/primary", 200, `{"state":"running","role":"primary"}`)
 	h.Say("1\n# be_id be_name srv_id srv_name srv_addr srv_op_state\n3 writes 1 db1 10.0.0.11 2 0\n", "/usr/bin/pgrun")
-	if err := c.Action(t, "lb1", "pgbouncer", runner.ActionRelease).Do(t.Context(), target); err != nil || strings.Contains(h.Log(), "exec systemctl kill") {
+	if err := c.Action(t, "lb1", "pgbouncer", platform.ActionRelease).Do(t.Context(), target); err != nil ||
+		strings.Contains(h.Log(), "exec systemctl kill") {
 		t.Errorf("%v\n%s", err, h.Log())
 	}
 }

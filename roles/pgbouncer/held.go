@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -21,11 +22,11 @@ func (r *Role) findHold(ctx context.Context, o *runner.Observer, began time.Time
 	if err != nil || !isPaused(state) {
 		return nil, err
 	}
-	until := began.Add(runner.HoldLimit).UTC().Format("15:04:05Z")
+	until := began.Add(platform.HoldLimit).UTC().Format("15:04:05Z")
 	f := runner.Finding{
 		Code: fault.PoolerPaused, Object: resumeTimer, Layer: runner.LayerClients, Kind: runner.FaultCause,
 		Stops: poolerAbilities(o.View), Harm: "PgBouncer holds its clients, until " + until + " at the latest",
-		Settles: runner.HoldLimit,
+		Settles: platform.HoldLimit,
 	}
 	cure := advice.Say("wait; or, if that run was interrupted and there is a leader, ").
 		RunOn(o.Host.Name, "sudo "+strings.Join(resumeCommand(all), " "))

@@ -7,11 +7,12 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/hostcmd/pooler"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/quote"
 	"github.com/pgrun/pgrun/roles/haproxy"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/runner"
@@ -27,7 +28,7 @@ func (r *Role) holdClients(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, modules.Func{Name: "clients wait", Find: func(context.Context, modules.Reader) (*modules.Change, error) {
 		return &modules.Change{
 			Label:   modules.VerbWait.Of("for PgBouncer to pause its clients"),
-			Summary: fmt.Sprintf("for %s at most", runner.HoldLimit), Waits: true,
+			Summary: fmt.Sprintf("for %s at most", platform.HoldLimit), Waits: true,
 			Apply: func(ctx context.Context, h modules.Host) error {
 				// PAUSE fails if an earlier run left PgBouncer paused.
 				if err := resumeIfHeld(ctx, h); err != nil {
@@ -99,7 +100,7 @@ func resumeCommand(all []process) []string {
 func startResumeTimer(ctx context.Context, h modules.Host, all []process) error {
 	_, err := h.Exec(ctx, modules.Command{Argv: append([]string{
 		"systemd-run", "--quiet", "--collect", "--unit=" + resumeTimer, "--description=Clients of PgBouncer go on",
-		"--on-active=" + strconv.Itoa(int(runner.HoldLimit.Seconds())), "--timer-property=AccuracySec=100ms",
+		"--on-active=" + strconv.Itoa(int(platform.HoldLimit.Seconds())), "--timer-property=AccuracySec=100ms",
 	}, resumeCommand(all)...)})
 	if err != nil {
 		return fmt.Errorf("did not pause clients: cannot start the timer that resumes them if this run dies: %w", err)

@@ -112,10 +112,10 @@ func runsInTransactionMode(ctx context.Context, r modules.Reader) bool {
 	return transactionLine.Match(text)
 }
 
-// WithFormerDefaults implements runner.Inheritor. No other host depends on the mode.
+// WithFormerDefaults implements platform.Inheritor. No other host depends on the mode.
 func (*Role) WithFormerDefaults() runner.Role { return nil }
 
-// Inherit implements runner.Inheritor: a running pooler keeps its mode until the inventory names one.
+// Inherit implements platform.Inheritor: a running pooler keeps its mode until the inventory names one.
 func (r *Role) Inherit(ctx context.Context, h modules.Reader, v *runner.View) (runner.Role, bool) {
 	if r.PoolMode != nil || !v.Host.In("poolers") || !runsInTransactionMode(ctx, h) {
 		return r, false

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
@@ -53,11 +53,11 @@ func TestClientsWaitAtAllProcesses(t *testing.T) {
 		goes := func(log, who string) bool {
 			return strings.Contains(log, who) && (who != "" || !strings.Contains(log, "exec systemctl kill"))
 		}
-		if log, err := act(runner.ActionHold); (err == nil) != (x.second == nil) ||
+		if log, err := act(platform.ActionHold); (err == nil) != (x.second == nil) ||
 			strings.Count(log, "pooler-pause") != 2 || !goes(log, x.at) {
 			t.Errorf("%s: %v\n%s", name, err, log)
 		}
-		if log, err := act(runner.ActionRelease); err != nil || !goes(log, x.release) {
+		if log, err := act(platform.ActionRelease); err != nil || !goes(log, x.release) {
 			t.Errorf("%s, release: %v\n%s", name, err, log)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	_ "embed"
 
-	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/reload"
@@ -96,8 +95,8 @@ func dashboardStep(t *runner.Target, path, text string) modules.Module {
 }
 
 // BundleNeeds returns the exporter that monitoring can do without.
-func (r *Role) BundleNeeds(v *runner.View) bundle.Needs {
-	var needs bundle.Needs
+func (r *Role) BundleNeeds(v *runner.View) modules.PackageNeeds {
+	var needs modules.PackageNeeds
 	if v.Host.In("poolers") {
 		needs.Optional = []string{poolerExporter}
 	}

@@ -27,7 +27,7 @@ func formatKey(key *bool) string {
 	return strconv.FormatBool(*key)
 }
 
-// WithFormerDefaults implements runner.Inheritor.
+// WithFormerDefaults implements platform.Inheritor.
 func (r *Role) WithFormerDefaults() runner.Role {
 	if r.Members != nil || !r.Between() {
 		return nil
@@ -37,7 +37,7 @@ func (r *Role) WithFormerDefaults() runner.Role {
 	return &former
 }
 
-// Inherit implements runner.Inheritor.
+// Inherit implements platform.Inheritor.
 func (r *Role) Inherit(ctx context.Context, h modules.Reader, v *runner.View) (runner.Role, bool) {
 	if !r.On() || r.Members != nil && r.Required != nil || !groups.RunsService(v.Host) {
 		return r, false

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -22,11 +23,11 @@ const NextPath = certDir + "/next.crt"
 // far it has got. The cluster stays available at every step.
 func (*Role) Procedures() []runner.Procedure {
 	return []runner.Procedure{{Name: "rotate-ca", Playbook: "rotate-ca.yml", Scope: runner.AllHosts, Steps: []runner.Step{
-		{Role: Name, Action: "replaceable"}, {Role: "pgmonitor", Action: "introduce", Scope: runner.OnWatchers},
-		{Role: Name, Action: "replace-expired", Scope: runner.MaySign}, {Role: "etcd", Action: "restart-expired"},
+		{Role: Name, Action: "replaceable"}, {Role: "pgmonitor", Action: "introduce", Scope: platform.OnWatchers},
+		{Role: Name, Action: "replace-expired", Scope: platform.MaySign}, {Role: "etcd", Action: "restart-expired"},
 		{Role: Name, Action: "introduce"}, {Role: "etcd", Action: "reread"},
-		{Role: Name, Action: "sign", Scope: runner.MaySign},
-		{Role: Name, Action: "forget"}, {Role: "pgmonitor", Action: "forget", Scope: runner.OnWatchers},
+		{Role: Name, Action: "sign", Scope: platform.MaySign},
+		{Role: Name, Action: "forget"}, {Role: "pgmonitor", Action: "forget", Scope: platform.OnWatchers},
 	}}}
 }
 

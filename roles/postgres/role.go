@@ -107,7 +107,7 @@ type Role struct {
 // New returns the inventory's postgres section with its defaults.
 func New() runner.Role { return &Role{DataDir: storage.PackagedRoot, Port: 5432} }
 
-// Adapt implements runner.Adapter for cluster.hardening and cluster.postgres_version.
+// Adapt implements platform.Adapter for cluster.hardening and cluster.postgres_version.
 func (r *Role) Adapt(sections map[string]runner.Role) runner.Role {
 	c, ok := sections[cluster.Name].(*cluster.Role)
 	if !ok {

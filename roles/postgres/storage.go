@@ -9,8 +9,8 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
-	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
+	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/postgres/objects"
 	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/runner"
@@ -176,8 +176,8 @@ func (r *Role) refuseUnprepared(ctx context.Context, o *runner.Observer, data st
 }
 
 // BundleNeeds returns the optional packages of the server, and the tools for the file system of its volume.
-func (r *Role) BundleNeeds(v *runner.View) bundle.Needs {
-	needs := bundle.Needs{Optional: r.Install(r.wantedInstallation(v).Major).Optional}
+func (r *Role) BundleNeeds(v *runner.View) modules.PackageNeeds {
+	needs := modules.PackageNeeds{Optional: r.Install(r.wantedInstallation(v).Major).Optional}
 	if r.Volume != nil {
 		needs.Required = []string{storage.ToolsOf(r.Volume.Filesystem)}
 	}

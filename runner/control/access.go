@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -18,7 +19,7 @@ type Access struct {
 	Cluster string
 	// Writes and Reads are the read-write and read-only endpoints. A client tries them in order.
 	Writes, Reads []runner.Door
-	Logins        []runner.Login
+	Logins        []platform.Login
 	// Authority is the CA certificate (PEM) that clients verify the servers with, or "".
 	Authority string
 	// Apart is set if clients connect directly to the servers, but the servers listen on addresses outside the clients'
@@ -123,7 +124,7 @@ func (f *fleet) caCertificate(m *member) string {
 		return ""
 	}
 	for _, role := range m.roles {
-		if a, ok := role.(runner.Authority); ok {
+		if a, ok := role.(platform.Authority); ok {
 			return a.Authority()
 		}
 	}
@@ -131,9 +132,9 @@ func (f *fleet) caCertificate(m *member) string {
 }
 
 // findLogins returns the database logins defined by the host's roles.
-func (f *fleet) findLogins(ctx context.Context, m *member, secrets bool) []runner.Login {
+func (f *fleet) findLogins(ctx context.Context, m *member, secrets bool) []platform.Login {
 	for _, entry := range f.registry {
-		lister, ok := m.roles[entry.Name].(runner.LoginLister)
+		lister, ok := m.roles[entry.Name].(platform.LoginLister)
 		if !ok || !entry.On(m.peer) {
 			continue
 		}
@@ -146,7 +147,7 @@ func (f *fleet) findLogins(ctx context.Context, m *member, secrets bool) []runne
 			}
 			fresh := entry.New()
 			config.Decode(f.inventory.Files, clear, fresh, entry.Name, f.problems)
-			lister, _ = fresh.(runner.LoginLister)
+			lister, _ = fresh.(platform.LoginLister)
 		}
 		if logins := lister.Logins(); len(logins) > 0 {
 			return logins
@@ -156,8 +157,8 @@ func (f *fleet) findLogins(ctx context.Context, m *member, secrets bool) []runne
 }
 
 // Login returns the login of a database role, or the first login if role is empty.
-func (a Access) Login(role string) (runner.Login, bool) {
-	return lists.Find(a.Logins, func(l runner.Login) bool { return l.Role == cmp.Or(role, l.Role) })
+func (a Access) Login(role string) (platform.Login, bool) {
+	return lists.Find(a.Logins, func(l platform.Login) bool { return l.Role == cmp.Or(role, l.Role) })
 }
 
 // OpenPort is a port that one or more hosts of a cluster listen on.

@@ -16,16 +16,17 @@ import (
 	"github.com/pgrun/pgrun/internal/run/placement"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/inventory"
+	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // bundleUser is the role that decides where a host's packages come from.
-type bundleUser interface{ BundleSettings() bundle.Settings }
+type bundleUser interface{ BundleSettings() modules.PackageSource }
 
 // bundleNeeder is a role that installs packages which it does not claim, or that can do without one which it claims.
 type bundleNeeder interface {
-	BundleNeeds(v *runner.View) bundle.Needs
+	BundleNeeds(v *runner.View) modules.PackageNeeds
 }
 
 // bundles are the directories of packages that a run reads or writes.
@@ -35,7 +36,7 @@ type bundles struct {
 }
 
 // bundleSettings returns a host's settings with an absolute path, and the name of the role that has them.
-func (f *fleet) bundleSettings(m *member) (settings bundle.Settings, role string) {
+func (f *fleet) bundleSettings(m *member) (settings modules.PackageSource, role string) {
 	for name, section := range m.roles {
 		if user, is := section.(bundleUser); is {
 			settings, role = user.BundleSettings(), name
@@ -57,19 +58,19 @@ func absoluteDir(base, dir string) string {
 }
 
 // listNeeds returns the packages that a host's roles may install.
-func (f *fleet) listNeeds(m *member) (needs bundle.Needs) {
+func (f *fleet) listNeeds(m *member) (needs modules.PackageNeeds) {
 	for _, entry := range f.registry {
 		v := f.roleView(m, entry.Name)
 		if !entry.On(m.peer) || !runner.Wants(m.roles[entry.Name], v) {
 			continue
 		}
-		var own bundle.Needs
+		var own modules.PackageNeeds
 		if needer, is := m.roles[entry.Name].(bundleNeeder); is {
 			own = needer.BundleNeeds(v)
 		}
 		for _, claims := range m.peer.Claims {
 			if claims.Role == entry.Name {
-				own = own.Add(bundle.Needs{Required: slices.DeleteFunc(slices.Clone(claims.Packages), own.Has)})
+				own = own.Add(modules.PackageNeeds{Required: slices.DeleteFunc(slices.Clone(claims.Packages), own.Has)})
 			}
 		}
 		needs = needs.Add(own)
@@ -111,7 +112,7 @@ func (p *Plan) checkBundle(m *member, role string, setup *bundle.Setup) {
 		v.Problem("path", "the bundle %s lacks %s, which the inventory needs: add that with %s, or make a new bundle",
 			setup.Path, strings.Join(missing, ", "), bundle.FormatCommand(setup.Path))
 	}
-	setup.Digest, setup.Needs = digest, []bundle.Needs{needs}
+	setup.Digest, setup.Needs = digest, []modules.PackageNeeds{needs}
 }
 
 // addBundleResponders lets a host read its own bundle, or write the one that the run makes.
@@ -237,7 +238,7 @@ func (p *Plan) selectBundleHosts() (downloader *inventory.Host, users []string) 
 
 // collectNeeds returns the needs of each kind of host. apt resolves each by itself, since the packages of different
 // hosts may conflict.
-func (p *Plan) collectNeeds(hosts []string) (sets []bundle.Needs) {
+func (p *Plan) collectNeeds(hosts []string) (sets []modules.PackageNeeds) {
 	first, _ := p.fleet.bundleSettings(p.fleet.byName[hosts[0]])
 	for _, host := range hosts {
 		m := p.fleet.byName[host]
@@ -247,7 +248,7 @@ func (p *Plan) collectNeeds(hosts []string) (sets []bundle.Needs) {
 			return nil
 		}
 		needs := p.fleet.listNeeds(m)
-		if !slices.ContainsFunc(sets, func(known bundle.Needs) bool { return reflect.DeepEqual(known, needs) }) {
+		if !slices.ContainsFunc(sets, func(known modules.PackageNeeds) bool { return reflect.DeepEqual(known, needs) }) {
 			sets = append(sets, needs)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"sync"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/runner"
@@ -77,7 +78,7 @@ func (r *run) consultHosts(hosts []string, action string) (answers []*rawAnswer)
 
 // consultHost fills in the answer of answer.Host.
 func (r *run) consultHost(action wire.Action, answer *rawAnswer) {
-	ctx, cancel := context.WithTimeoutCause(context.Background(), runner.HoldLimit, errHoldTimeout)
+	ctx, cancel := context.WithTimeoutCause(context.Background(), platform.HoldLimit, errHoldTimeout)
 	defer cancel()
 	l, err := r.openAssistant(ctx, answer.Host, action.Role, nil)
 	if err != nil {

@@ -7,11 +7,12 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/change/cost"
 	"github.com/pgrun/pgrun/internal/playbookinfo"
 	"github.com/pgrun/pgrun/internal/run/wire"
+	"github.com/pgrun/pgrun/modules/quote"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/costrule"
 )
 
 // clusterChanges is what a run would change in the inventory of one cluster.
@@ -40,7 +41,7 @@ func (c clusterChanges) selectKeys(host string) (keys []runner.KeyChange) {
 // estimateCosts asks the roles what applying the inventory would cost.
 func (r *run) estimateCosts(ctx context.Context, changes clusterChanges) []runner.Cost {
 	links := r.activeLinks(r.plan.listApplyingHosts(changes.cluster))
-	items := make([][]cost.Item, len(links))
+	items := make([][]costrule.Item, len(links))
 	r.forEach(links, func(l *link) {
 		request := wire.Request{Turn: &wire.Action{Costs: &cost.Query{Changes: changes.selectKeys(l.host)}}}
 		reply, _ := l.call(ctx, r.withClusterState(l.host, request)) // the first play reports a lost host

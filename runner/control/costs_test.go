@@ -10,16 +10,17 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/internal/change/cost"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/costrule"
 )
 
 // CostRules gives the scripted role the cost that its text names.
-func (s *section) CostRules() []cost.Rule {
-	return []cost.Rule{{Measure: func(_ context.Context, e *cost.Estimate) error {
+func (s *section) CostRules() []costrule.Rule {
+	return []costrule.Rule{{Measure: func(_ context.Context, e *costrule.Estimate) error {
 		if kind := runner.CostKind(s.Text); kind == runner.CostBackups || kind == runner.CostClients {
-			e.Add(cost.Item{Key: "thing.text", Kind: kind, Text: "hits " + cost.Hosts, IsEndless: kind == runner.CostClients})
+			e.Add(costrule.Item{Key: "thing.text", Kind: kind, Text: "hits " + costrule.Hosts,
+				IsEndless: kind == runner.CostClients})
 		}
 		return nil
 	}}}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/internal/status/diagnosis"
 	"github.com/pgrun/pgrun/inventory"
@@ -46,7 +47,7 @@ func (r *run) diagnoseClusters(ctx context.Context) {
 		}
 		what := passing.Problem().What.String() // its advice is premature
 		r.emitEvent(runner.Event{
-			Event: runner.EventStart, Host: passing.Host, Step: runner.StepDiagnosis, Why: "waiting: " + what,
+			Event: runner.EventStart, Host: passing.Host, Step: platform.StepDiagnosis, Why: "waiting: " + what,
 			MS: time.Since(began).Milliseconds(),
 		})
 		if modules.Pause(ctx, rediagnoseAfter) != nil {
@@ -60,7 +61,7 @@ func (r *run) needsDiagnosis(summary Summary) bool {
 	switch {
 	case summary.Kinds[advice.KindInterrupted], summary.Kinds[advice.KindLocked], r.diagnosed.explainsFailure:
 		return false
-	case r.plan.hasScope(runner.Destroys), r.plan.bundles.writer != nil:
+	case r.plan.hasScope(platform.Destroys), r.plan.bundles.writer != nil:
 		return false
 	case !summary.OK():
 		return true
@@ -116,7 +117,7 @@ func (p *Plan) isMemberOf(host string, clusters []string) bool {
 
 // isStartedLater reports whether the run goes on without a host, which remains a member.
 func (r *run) isStartedLater(host string) bool {
-	return r.canSkipHost(host) && r.plan.hasScope(runner.OnSurvivors) && !r.plan.hasScope(runner.RemovesLost)
+	return r.canSkipHost(host) && r.plan.hasScope(platform.OnSurvivors) && !r.plan.hasScope(platform.RemovesLost)
 }
 
 // isGivenUp reports whether the run removes a host, or fails over away from it.
@@ -147,7 +148,7 @@ func (r *run) concludeDiagnosis(ended diagnosis.Run, byCluster map[string][]runn
 		}
 		folded := diagnosis.AddNextCommands(diagnosis.Fold(faults, ended.Hosts), ended.Hosts)
 		for _, e := range diagnosis.Flatten(folded) {
-			e.Play, e.Step, e.Cluster = "", runner.StepDiagnosis, cluster
+			e.Play, e.Step, e.Cluster = "", platform.StepDiagnosis, cluster
 			if !broken && !ended.Failed {
 				e.Event, e.State = runner.EventWarning, ""
 			}
@@ -247,7 +248,7 @@ func (p *Plan) statusPlan(ctx context.Context, ended diagnosis.Run) *Plan {
 			continue
 		}
 		planned := PlannedPlay{Play: playbooks.Play{
-			Name: runner.StepDiagnosis, Roles: []playbooks.RoleEntry{{Role: entry.Name, Action: runner.ActionStatus}},
+			Name: platform.StepDiagnosis, Roles: []playbooks.RoleEntry{{Role: entry.Name, Action: runner.ActionStatus}},
 		}}
 		for _, host := range ended.Hosts {
 			if entry.On(p.fleet.byName[host].peer) {

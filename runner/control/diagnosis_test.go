@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/status/observed"
 	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/runner"
@@ -72,7 +73,7 @@ func TestEveryRunEndsWithTheDiagnosis(t *testing.T) {
 		})
 		var reported []string
 		for _, e := range l.events {
-			if e.Step == runner.StepDiagnosis && e.Role == "patient" {
+			if e.Step == platform.StepDiagnosis && e.Role == "patient" {
 				what, _, hasCommand := strings.Cut(e.Why, ": read the logs with `pgrun logs -l db")
 				if reported = append(reported, e.Event+" "+what); !hasCommand {
 					t.Errorf("%s: no command in %q", name, e.Why)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
@@ -51,7 +52,7 @@ func (p *Plan) assignRoles(plays []PlannedPlay) {
 		play := planned.Play
 		p.Plays = append(p.Plays, planned)
 		for _, entry := range play.Roles {
-			signs := entry.Action == "" || p.entryHasScope(entry, runner.MaySign)
+			signs := entry.Action == "" || p.entryHasScope(entry, platform.MaySign)
 			for _, host := range planned.Hosts {
 				p.rolesOf[host] = append(p.rolesOf[host], entry.Role)
 				if entry.Action == "" {

@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/yamlnode"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/placement"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
@@ -119,7 +120,7 @@ func (f *fleet) collectClaims() {
 	}
 	for _, m := range f.members {
 		former := *m
-		if former.roles = runner.WithFormerDefaults(m.roles); former.roles != nil {
+		if former.roles = platform.WithFormerDefaults(m.roles); former.roles != nil {
 			peer := f.registry.Tell(m.peer, former.roles, func(role string) *runner.View { return f.roleView(&former, role) })
 			m.peer.Before = &runner.Former{Told: peer.Told, Claims: peer.Claims}
 		}
@@ -206,7 +207,7 @@ func (f *fleet) decodeHost(host *inventory.Host) *member {
 	for _, entry := range f.registry {
 		m.roles[entry.Name] = f.decodeSection(entry, host.Section(entry.Name), m.problems)
 	}
-	runner.Adapt(m.roles)
+	platform.Adapt(m.roles)
 	if maps.Equal(m.roles, f.lastRoles) { // roles are pointers
 		m.roles = f.lastRoles
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/placement"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
@@ -89,7 +90,7 @@ func (f *fleet) checkOwner(guest *member) bool {
 func requiresClientCerts(m *member) bool {
 	// The signing role requests a certificate of its own only in such a cluster.
 	return slices.ContainsFunc(m.peer.Claims, func(c runner.Claims) bool {
-		_, signs := m.roles[c.Role].(runner.Signer)
+		_, signs := m.roles[c.Role].(platform.Signer)
 		return signs && len(c.Certificates) > 0
 	})
 }

@@ -9,12 +9,13 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // errHoldTimeout is the error for a pooler that does not respond.
-var errHoldTimeout = fmt.Errorf("timed out after %s", runner.HoldLimit)
+var errHoldTimeout = fmt.Errorf("timed out after %s", platform.HoldLimit)
 
 // maxHoldRequests is how often per run a host may request that clients be paused or resumed.
 const maxHoldRequests = 20
@@ -32,10 +33,10 @@ type holdHandler struct {
 // handle answers a worker's request to pause or resume clients. It replies once all poolers have responded.
 func (h *holdHandler) handle(body []byte) (response, error) {
 	action := string(body)
-	if action == runner.ActionStrike {
+	if action == platform.ActionStrike {
 		return h.handleKill()
 	}
-	if action != runner.ActionHold && action != runner.ActionRelease {
+	if action != platform.ActionHold && action != platform.ActionRelease {
 		return nil, protocolError("a request to %.20q clients", action)
 	}
 	if !h.allowed {
@@ -84,7 +85,7 @@ func (r *run) runOnPoolers(from, action string) error {
 	for _, p := range r.plan.fleet.clusters[r.plan.Cluster(from)][""] {
 		for _, c := range p.Claims {
 			if c.Holds {
-				turn := wire.Action{Role: c.Role, Name: action, Ends: action == runner.ActionRelease}
+				turn := wire.Action{Role: c.Role, Name: action, Ends: action == platform.ActionRelease}
 				poolers = append(poolers, &heldPooler{host: p.Name, turn: turn})
 			}
 		}
@@ -129,7 +130,7 @@ func (r *run) connectPooler(from string, p *heldPooler) (err error) {
 	if p.assistant != nil || p.host != from && len(r.activeLinks([]string{p.host})) > 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeoutCause(context.Background(), runner.HoldLimit, errHoldTimeout)
+	ctx, cancel := context.WithTimeoutCause(context.Background(), platform.HoldLimit, errHoldTimeout)
 	defer cancel()
 	p.assistant, err = r.openAssistant(ctx, p.host, p.turn.Role, nil)
 	return err
@@ -189,7 +190,7 @@ func (r *run) callIdleHost(from, host string, request wire.Request) (wire.Reply,
 // callWithinHoldLimit sends a request on a link that nothing else is using.
 func (r *run) callWithinHoldLimit(l *link, request wire.Request) (wire.Reply, error) {
 	// Do not use the run's context: after the run is stopped, the requesting host must still finish its step.
-	ctx, cancel := context.WithTimeoutCause(context.Background(), runner.HoldLimit, errHoldTimeout)
+	ctx, cancel := context.WithTimeoutCause(context.Background(), platform.HoldLimit, errHoldTimeout)
 	defer cancel()
 	reply, err := l.callLocked(ctx, r.withClusterState(l.host, request))
 	if err != nil {
@@ -215,7 +216,7 @@ func (h *holdHandler) handleKill() (response, error) {
 // mayKill reports whether an action of the playbook may kill a service on another host.
 func (p *Plan) mayKill() bool {
 	for entry := range p.roleEntries() {
-		if p.entryHasScope(entry, runner.MayStrike) {
+		if p.entryHasScope(entry, platform.MayStrike) {
 			return !p.options.Check
 		}
 	}
@@ -239,7 +240,7 @@ func (r *run) killService(from string) error {
 	}
 	v := slices.MinFunc(due, func(a, b victim) int { return cmp.Compare(a.rank, b.rank) })
 	before := r.changedCount(v.host)
-	if err := r.runActionFor(from, v.host, wire.Action{Role: v.role, Name: runner.ActionStrike}); err != nil {
+	if err := r.runActionFor(from, v.host, wire.Action{Role: v.role, Name: platform.ActionStrike}); err != nil {
 		return fmt.Errorf("%s: %w", v.host, err)
 	}
 	if r.changedCount(v.host) == before {
@@ -257,7 +258,8 @@ func (r *run) findVictims(from string) ([]victim, error) {
 			if p.Name == from {
 				continue
 			}
-			reply, err := r.callIdleHost(from, p.Name, wire.Request{Survey: &wire.Action{Role: role, Name: runner.ActionStrike}})
+			reply, err := r.callIdleHost(from, p.Name,
+				wire.Request{Survey: &wire.Action{Role: role, Name: platform.ActionStrike}})
 			answer := valueOrZero(reply.Surveyed)
 			switch {
 			case err != nil:
@@ -279,7 +281,8 @@ func (p *Plan) killableRoles(host string) []string {
 	var list []string
 	for _, role := range p.rolesOf[host] {
 		entry, _ := p.options.Registry.Find(role)
-		if _, can := runner.ActionOf(entry.Extended(entry.New()), runner.ActionStrike); can && !slices.Contains(list, role) {
+		if _, can := runner.ActionOf(entry.Extended(entry.New()), platform.ActionStrike); can &&
+			!slices.Contains(list, role) {
 			list = append(list, role)
 		}
 	}

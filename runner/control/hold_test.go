@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -63,7 +64,7 @@ func (p *pooler) Actions() []runner.Action {
 			}}))
 		}}
 	}
-	return []runner.Action{action(runner.ActionHold), action(runner.ActionRelease)}
+	return []runner.Action{action(platform.ActionHold), action(platform.ActionRelease)}
 }
 
 // bystander is a role that has nothing to do with clients.

@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/internal/aws/roster"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/placement"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/internal/status/diagnosis"
@@ -152,7 +153,7 @@ func (p *Plan) chooseTimerRule(host *inventory.Host) wire.TimerRule {
 	switch {
 	case host.Instance == nil || p.options.Local || p.options.Shows:
 		return ""
-	case p.survivor != "" || p.removedHost != "" || p.hasScope(runner.RemovesLost):
+	case p.survivor != "" || p.removedHost != "" || p.hasScope(platform.RemovesLost):
 		return wire.InterruptTimer
 	}
 	return wire.AwaitTimer

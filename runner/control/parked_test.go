@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -35,9 +36,9 @@ func (m *mover) Journal(context.Context, *runner.Observer, bool) (*runner.Journa
 func (*mover) Procedures() []runner.Procedure {
 	return []runner.Procedure{{
 		Name: "move", Occupies: "data", Scope: runner.AllHosts | runner.OneCluster, Steps: []runner.Step{
-			{Role: "mover", Action: "park", Scope: runner.Parks, Whole: true}, {Role: "mover", Action: "end"},
-			{Role: "mover", Action: "offer"}, {Role: "mover", Action: "fetch", Scope: runner.MayRelay},
-			{Role: "mover", Action: "echo", Scope: runner.MayRelay},
+			{Role: "mover", Action: "park", Scope: platform.Parks, Whole: true}, {Role: "mover", Action: "end"},
+			{Role: "mover", Action: "offer"}, {Role: "mover", Action: "fetch", Scope: platform.MayRelay},
+			{Role: "mover", Action: "echo", Scope: platform.MayRelay},
 		},
 	}, {Name: "other", Scope: runner.AllHosts, Steps: []runner.Step{{Role: "mover", Action: "other"}}}}
 }

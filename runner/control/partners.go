@@ -12,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/internal/base/spelling"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/guard/partner"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/placement"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/internal/status/diagnosis"
@@ -89,7 +90,7 @@ func (p *Plan) validatePartners() {
 			p.survivor)
 	}
 	for entry := range p.roleEntries() {
-		if !p.entryHasScope(entry, runner.BothSides) || p.options.Local {
+		if !p.entryHasScope(entry, platform.BothSides) || p.options.Local {
 			continue
 		}
 		inRun := p.clustersOf(p.Hosts)
@@ -105,7 +106,7 @@ func (p *Plan) validatePartners() {
 
 // mayBeLost reports whether the run can continue if the host is unreachable.
 func (p *Plan) mayBeLost(host string) bool {
-	if p.hasScope(runner.OnSurvivors) {
+	if p.hasScope(platform.OnSurvivors) {
 		return true
 	}
 	m := p.fleet.byName[host]
@@ -154,7 +155,7 @@ func (r *run) sideReporters() (reporters []*link) {
 
 // querySides finds out the records of the source and standby clusters in the run, and which of them accept writes.
 func (r *run) querySides(ctx context.Context) {
-	query := wire.SideQuery{Settings: r.plan.hasScope(runner.BothSides)}
+	query := wire.SideQuery{Settings: r.plan.hasScope(platform.BothSides)}
 	sides := map[string]runner.Side{}
 	r.forEach(r.sideReporters(), func(l *link) {
 		done, err := r.dispatch(ctx, l, playbooks.Play{}, wire.Request{Side: &query})
@@ -245,7 +246,7 @@ func (r *run) guardSplitBrain(ctx context.Context) {
 	}
 	r.querySides(ctx)
 	// Allow a run that resolves the split brain.
-	if r.plan.hasScope(runner.EndsTwoPrimaries) {
+	if r.plan.hasScope(platform.EndsTwoPrimaries) {
 		return
 	}
 	for _, l := range r.sideReporters() {

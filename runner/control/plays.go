@@ -10,6 +10,7 @@ import (
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/guard/override"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
@@ -94,7 +95,7 @@ func (r *run) splitPlay(play playbooks.Play) []playPart {
 			list = append(list, playPart{
 				action:   &wire.Action{Role: entry.Role, Name: entry.Action},
 				oneByOne: action.OneByOne, once: action.Once, alike: action.Alike != nil, unanimous: action.Unanimous,
-				restarts: action.Restarts, shared: r.plan.entryHasScope(entry, runner.SharedMachines),
+				restarts: action.Restarts, shared: r.plan.entryHasScope(entry, platform.SharedMachines),
 			})
 			continue
 		}

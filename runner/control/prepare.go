@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/change/revision"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/openssh"
 	"github.com/pgrun/pgrun/internal/run/placement"
 	"github.com/pgrun/pgrun/internal/run/wire"
@@ -190,7 +191,7 @@ func (p *Plan) validateSections() {
 			if section, ok := m.roles[role]; ok {
 				v := p.fleet.roleView(m, role)
 				section.Validate(v)
-				runner.CheckPorts(v, role)
+				platform.CheckPorts(v, role)
 			}
 		}
 	}
@@ -313,13 +314,13 @@ func (p *Plan) sectionsFor(m *member) []string {
 	for _, role := range p.rolesOf[m.host.Name] {
 		add(role)
 	}
-	needsAll := p.hasScope(runner.Lifecycle)
+	needsAll := p.hasScope(platform.Lifecycle)
 	for _, entry := range p.options.Registry {
 		if needsAll && entry.On(m.peer) {
 			add(entry.Name)
 		}
-		_, journal := m.roles[entry.Name].(runner.JournalKeeper)
-		if _, turn := m.roles[entry.Name].(runner.TurnKeeper); turn || journal || entry.Name == placement.ClusterRole {
+		_, journal := m.roles[entry.Name].(platform.JournalKeeper)
+		if _, turn := m.roles[entry.Name].(platform.TurnKeeper); turn || journal || entry.Name == placement.ClusterRole {
 			add(entry.Name)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
@@ -65,7 +66,7 @@ func (p *Plan) intentFor(cluster string) (run wire.Intent) {
 func (r *run) stateReaders() []*link {
 	registry := r.options.Registry
 	i := slices.IndexFunc(registry, func(entry runner.Entry) bool {
-		_, keeps := entry.New().(runner.JournalKeeper)
+		_, keeps := entry.New().(platform.JournalKeeper)
 		return keeps
 	})
 	if i < 0 {
@@ -88,7 +89,7 @@ func (r *run) stateReaders() []*link {
 
 // guardDowntime ends the run before its first play if it has roles for a host that is stopped or half destroyed.
 func (r *run) guardDowntime() {
-	if r.isStopped() || r.plan.hasScope(runner.Lifecycle) || r.plan.bundles.writer != nil {
+	if r.isStopped() || r.plan.hasScope(platform.Lifecycle) || r.plan.bundles.writer != nil {
 		return
 	}
 	for _, l := range r.activeLinks(r.plan.Hosts) {
@@ -115,7 +116,7 @@ func (r *run) guardDowntime() {
 func (r *run) guardProcedures(ctx context.Context) {
 	r.forEach(r.stateReaders(), func(l *link) {
 		intent := r.plan.intentFor(r.plan.Cluster(l.host))
-		if len(intent.Actions) == 0 || r.isStopped() || r.plan.hasScope(runner.Destroys) {
+		if len(intent.Actions) == 0 || r.isStopped() || r.plan.hasScope(platform.Destroys) {
 			return
 		}
 		if r.queryProcedureState(ctx, l, intent) != nil {
@@ -154,7 +155,7 @@ func (r *run) warnOfOpenProcedure() {
 // afterPlay reports whether the run continues after a play. If the play may have changed which hosts are out of
 // service, it first rereads the procedure state.
 func (r *run) afterPlay(ctx context.Context, play playbooks.Play) bool {
-	parks := func(entry playbooks.RoleEntry) bool { return r.plan.entryHasScope(entry, runner.Parks) }
+	parks := func(entry playbooks.RoleEntry) bool { return r.plan.entryHasScope(entry, platform.Parks) }
 	if !r.isStopped() && slices.ContainsFunc(play.Roles, parks) {
 		// the error is already reported
 		r.forEach(r.stateReaders(), func(l *link) { _ = r.queryProcedureState(ctx, l, wire.Intent{}) })
@@ -171,7 +172,7 @@ func (r *run) noteEndRequest(request wire.Request, done *wire.Done) {
 	}
 	// Ignore requests from steps with other scopes: they could cut short the work on an unrelated cluster.
 	if r.plan.entryHasScope(playbooks.RoleEntry{Role: request.Turn.Role, Action: request.Turn.Name},
-		runner.OneCluster|runner.BothSides) {
+		runner.OneCluster|platform.BothSides) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.endRequested = true
@@ -196,7 +197,7 @@ func (r *run) relayResponder(to string) responder {
 
 // echoFile sends a host's file back to it.
 func (r *run) echoFile(body []byte) (response, error) {
-	if !r.plan.mayRelay() || len(body) > runner.MostRelayed {
+	if !r.plan.mayRelay() || len(body) > platform.MostRelayed {
 		return nil, protocolError("a request to echo %d bytes, which this run does not relay", len(body))
 	}
 	return func() ([]byte, error) { return body, nil }, nil
@@ -205,7 +206,7 @@ func (r *run) echoFile(body []byte) (response, error) {
 // mayRelay reports whether the run covers a single cluster and has a step that may fetch files.
 func (p *Plan) mayRelay() bool {
 	for entry := range p.roleEntries() {
-		if p.entryHasScope(entry, runner.MayRelay) {
+		if p.entryHasScope(entry, platform.MayRelay) {
 			return len(p.clustersOf(p.Hosts)) == 1
 		}
 	}

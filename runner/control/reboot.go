@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/playbooks"
@@ -35,12 +36,12 @@ func chooseReconnectPause(err error) time.Duration {
 }
 
 // findRebooter returns the role with that name if it is a Rebooter, or nil.
-func (p *Plan) findRebooter(role string) runner.Rebooter {
+func (p *Plan) findRebooter(role string) platform.Rebooter {
 	entry, known := p.options.Registry.Find(role)
 	if !known {
 		return nil
 	}
-	rebooter, _ := entry.Extended(entry.New()).(runner.Rebooter)
+	rebooter, _ := entry.Extended(entry.New()).(platform.Rebooter)
 	return rebooter
 }
 
@@ -66,7 +67,7 @@ func (p *Plan) addEvacuators() {
 		for _, entry := range p.options.Registry {
 			role := p.fleet.extendedRole(m, entry.Name)
 			_, evacuates := role.(runner.Evacuator)
-			idle, checks := runner.ActionOf(role, runner.ActionIdle)
+			idle, checks := runner.ActionOf(role, platform.ActionIdle)
 			if (evacuates || checks) && entry.On(m.peer) &&
 				runner.WantsAction(role, idle.Name, p.fleet.roleView(m, entry.Name)) {
 				p.rolesOf[host] = append(p.rolesOf[host], entry.Name)
@@ -124,7 +125,7 @@ func (r *run) runRebootPart(ctx context.Context, play playbooks.Play, p playPart
 	switch {
 	case p.action == nil || r.plan.findRebooter(p.action.Role) == nil:
 		return false
-	case p.action.Name == runner.ActionRebooted:
+	case p.action.Name == platform.ActionRebooted:
 		runCluster = r.resumeReboots
 	case r.plan.canReboot(p.action.Role, p.action.Name):
 		if !r.checkAllClusters(ctx, play, p, hosts) {
@@ -180,7 +181,7 @@ func (r *run) runRebootStep(ctx context.Context, l *link, play playbooks.Play, t
 		r.refuseForMissing(l, play, playPart{action: &turn}, missing)
 		return &workerFailure{&runner.Failure{Problem: advice.Problem{Kind: advice.KindRefused}}}
 	}
-	for _, action := range []string{runner.ActionAwaitIdle, runner.ActionIdle} {
+	for _, action := range []string{platform.ActionAwaitIdle, platform.ActionIdle} {
 		if err := r.runPhase(ctx, play, affected, action); err != nil {
 			return err
 		}
@@ -233,9 +234,9 @@ func (r *run) followReboot(ctx context.Context, play playbooks.Play, host, role 
 	guests := r.plan.listGuests(host)
 	// Workers ignore SIGTERM, so they would delay the shutdown.
 	r.forEach(r.activeLinks(append([]string{host}, guests...)), (*link).shutdown)
-	rebooted := wire.Action{Role: role, Name: runner.ActionRebooted}
+	rebooted := wire.Action{Role: role, Name: platform.ActionRebooted}
 	l, err := r.awaitBoot(runner.Event{Host: host, Play: play.Name, Role: role, Action: rebooted.Name},
-		r.plan.fleet.extendedRole(r.plan.fleet.byName[host], role).(runner.Rebooter).MaxDowntime(),
+		r.plan.fleet.extendedRole(r.plan.fleet.byName[host], role).(platform.Rebooter).MaxDowntime(),
 		"look at its console; once it is up, run the same command again, which reboots no host twice",
 		func(ctx context.Context) (*link, error) { return r.openRebooted(ctx, host, rebooted) })
 	if err != nil {

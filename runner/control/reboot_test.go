@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -40,13 +41,13 @@ func (r *rebooter) Evacuation() runner.Evacuation {
 func (r *rebooter) Actions() []runner.Action {
 	onDB2 := func(v *runner.View) bool { return v.Host.Name == "db2" }
 	return []runner.Action{
-		{Name: runner.ActionIdle, Wanted: onDB2, Do: r.noteStep("idle")},
+		{Name: platform.ActionIdle, Wanted: onDB2, Do: r.noteStep("idle")},
 		{Name: "recovered", Wanted: onDB2, Do: r.noteStep("recovered")},
 		{Name: "reboot", OneByOne: true, Do: func(ctx context.Context, t *runner.Target) error {
 			t.Again()
 			return t.Evacuate(ctx)
 		}},
-		{Name: runner.ActionRebooted, Do: r.noteStep("back"), Early: func(_ context.Context, o *runner.Observer) error {
+		{Name: platform.ActionRebooted, Do: r.noteStep("back"), Early: func(_ context.Context, o *runner.Observer) error {
 			if r.logins()%2 == 1 {
 				return errors.New("shutting down")
 			}

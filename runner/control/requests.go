@@ -10,6 +10,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/internal/base/yamlnode"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -52,7 +53,7 @@ func (l *link) startResponse(request *wire.Reply) error {
 
 // signer answers one host's requests for certificates.
 type signer struct {
-	role  runner.Signer // holds the CA key, which is never sent to the host
+	role  platform.Signer // holds the CA key, which is never sent to the host
 	view  *runner.View
 	asked int
 }
@@ -78,7 +79,7 @@ func (s *signer) handle(body []byte) (response, error) {
 
 // addSigner records which role signs a host's certificates, if the run may need any.
 func (p *Plan) addSigner(m *member, role string, full runner.Role) {
-	if s, ok := full.(runner.Signer); ok && !p.options.Check && p.signs[m.host.Name] {
+	if s, ok := full.(platform.Signer); ok && !p.options.Check && p.signs[m.host.Name] {
 		p.signers[m.host.Name] = &signer{role: s, view: p.fleet.roleView(m, role)}
 	}
 }
@@ -86,7 +87,7 @@ func (p *Plan) addSigner(m *member, role string, full runner.Role) {
 // stripControllerKeys returns a role's settings without the options that must stay on the controller, such as the CA
 // key.
 func stripControllerKeys(role runner.Role, section *yaml.Node) *yaml.Node {
-	if s, ok := role.(runner.Signer); ok {
+	if s, ok := role.(platform.Signer); ok {
 		return yamlnode.Without(section, s.Kept()...)
 	}
 	return section

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/change/revision"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -100,7 +101,7 @@ func (v *review) completeOpenRevisions() (completed revision.Log) {
 // noteDrift explains the changes of a run whose inventory has none.
 func (r *run) noteDrift(v *review, summary Summary) {
 	changed := v.listHosts(func(h *reviewedHost) bool { return summary.Hosts[h.name].Changed > 0 })
-	isPlain := len(r.plan.tasked) == 0 && !r.plan.hasScope(runner.AllHosts|runner.OneCluster|runner.BothSides)
+	isPlain := len(r.plan.tasked) == 0 && !r.plan.hasScope(runner.AllHosts|runner.OneCluster|platform.BothSides)
 	if len(changed) > 0 && !v.isNew && isPlain && !r.options.Inventory.Dynamic() {
 		r.emitEvent(runner.Event{Event: runner.EventNote, Cluster: v.cluster, Why: fmt.Sprintf(
 			"no key of the inventory has changed since %s. The changes on %s are drift, or work that was due.",

@@ -148,7 +148,7 @@ func (v *review) joinChanges(registry runner.Registry) (all []runner.KeyChange) 
 			all[i].Hosts = nil
 		}
 		section, _, _ := strings.Cut(c.Key, ".")
-		if entry, isRole := registry.Find(section); isRole && c.Kind != runner.KeyChanged {
+		if entry, isRole := registry.Find(section); isRole && c.Kind != revision.KeyChanged {
 			all[i].Default = revision.FindDefault(entry.New(), c.Key)
 		}
 	}

@@ -13,11 +13,11 @@ import (
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/change/revision"
+	"github.com/pgrun/pgrun/internal/run/report"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/report"
 )
 
 // serverSection has a key of each kind.

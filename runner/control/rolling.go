@@ -12,6 +12,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -240,7 +241,7 @@ func (r *run) appliesRoles() bool {
 
 func (r *run) postponesRestarts(host string) bool {
 	for _, role := range r.plan.fleet.byName[host].roles {
-		if p, ok := role.(runner.Postponer); ok && p.PostponesRestarts() {
+		if p, ok := role.(platform.Postponer); ok && p.PostponesRestarts() {
 			return true
 		}
 	}

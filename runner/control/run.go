@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
@@ -125,7 +126,7 @@ func (r *run) executePlan(ctx context.Context) {
 	}
 	r.mu.Lock()
 	r.quiet = len(r.plan.applies) > 0 && len(r.plan.tasked) == 0 &&
-		!r.plan.hasScope(runner.AllHosts|runner.OneCluster|runner.BothSides)
+		!r.plan.hasScope(runner.AllHosts|runner.OneCluster|platform.BothSides)
 	r.mu.Unlock()
 	r.guardDowntime()
 	r.guardSplitBrain(ctx)
@@ -304,7 +305,7 @@ func (r *run) connectHosts(hosts []string) {
 	group.Wait()
 	r.mu.Lock()
 	held := r.kinds[advice.KindLocked]
-	if len(r.gone) > 0 && len(r.links) == 0 && r.plan.hasScope(runner.OnSurvivors) {
+	if len(r.gone) > 0 && len(r.links) == 0 && r.plan.hasScope(platform.OnSurvivors) {
 		r.kinds[advice.KindUnreachable] = true
 		for _, host := range r.gone {
 			r.counts[host].Unreachable = true

@@ -16,6 +16,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
@@ -90,8 +91,9 @@ func (s *section) Apply(_ context.Context, t *runner.Target) error {
 	return s.lab().fail[t.Host.Name]
 }
 
-func (s *section) TakeTurn(ctx context.Context, _ *runner.Target, _ modules.Host, _ string, _ int) (context.Context, runner.Turn, error) {
-	return ctx, runner.Turn{Confirm: func(context.Context) error { return nil }, Release: func() {}}, nil
+func (s *section) TakeTurn(ctx context.Context, _ *runner.Target, _ modules.Host, _ string, _ int,
+) (context.Context, platform.Turn, error) {
+	return ctx, platform.Turn{Confirm: func(context.Context) error { return nil }, Release: func() {}}, nil
 }
 
 func (s *section) Procedures() []runner.Procedure {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/yamlnode"
 	"github.com/pgrun/pgrun/internal/guard/traits"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -67,7 +68,7 @@ func (p *Plan) checkReplicatedSecrets(ctx context.Context) {
 		}
 		a, b := f.byName[here[0].Name], f.byName[there[0].Name]
 		for _, role := range p.sectionsFor(a) {
-			replicator, is := a.roles[role].(runner.Replicator)
+			replicator, is := a.roles[role].(platform.Replicator)
 			if !is {
 				continue
 			}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -49,7 +50,7 @@ func (s *sided) Side(_ context.Context, o *runner.Observer, _ bool) runner.Side 
 
 func (*sided) Procedures() []runner.Procedure {
 	return []runner.Procedure{{Name: "fence", Steps: []runner.Step{
-		{Role: "sided", Action: "fence", Scope: runner.EndsTwoPrimaries},
+		{Role: "sided", Action: "fence", Scope: platform.EndsTwoPrimaries},
 	}}}
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/spelling"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/run/placement"
 	"github.com/pgrun/pgrun/internal/run/wire"
@@ -68,12 +69,12 @@ func (p *Plan) describeSource() {
 }
 
 // tunnelsFor returns the tunnels that an action may use on a host, or nil if it needs none.
-func (p *Plan) tunnelsFor(host string, entry playbooks.RoleEntry) []runner.Tunnel {
-	if !p.entryHasScope(entry, runner.ReadsSource) {
+func (p *Plan) tunnelsFor(host string, entry playbooks.RoleEntry) []platform.Tunnel {
+	if !p.entryHasScope(entry, platform.ReadsSource) {
 		return nil
 	}
 	m := p.fleet.byName[host]
-	if reader, is := p.fleet.extendedRole(m, entry.Role).(runner.SourceReader); is {
+	if reader, is := p.fleet.extendedRole(m, entry.Role).(platform.SourceReader); is {
 		return reader.Tunnels(p.fleet.roleView(m, entry.Role))
 	}
 	return nil
@@ -110,7 +111,7 @@ func (r *run) dispatchWithSource(ctx context.Context, l *link, play playbooks.Pl
 	return err
 }
 
-func (r *run) openFirstTunnel(ctx context.Context, l *link, tunnels []runner.Tunnel) (func(), error) {
+func (r *run) openFirstTunnel(ctx context.Context, l *link, tunnels []platform.Tunnel) (func(), error) {
 	var failures []error
 	for _, tunnel := range tunnels {
 		server, err := r.startTunnelEnd(ctx, tunnel.Host, tunnel.Server)

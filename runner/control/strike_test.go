@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -39,7 +40,7 @@ func (o *observer) Actions() []runner.Action {
 }
 
 func (o *observer) Procedures() []runner.Procedure {
-	return []runner.Procedure{{Steps: []runner.Step{{Role: "observer", Action: "drill", Scope: runner.MayStrike}}}}
+	return []runner.Procedure{{Steps: []runner.Step{{Role: "observer", Action: "drill", Scope: platform.MayStrike}}}}
 }
 
 // killableRole is a role whose service can be killed, on hosts with a rank.
@@ -57,7 +58,7 @@ func (m *killableRole) Apply(context.Context, *runner.Target) error { return nil
 func (m *killableRole) Actions() []runner.Action {
 	asked := atomic.Int32{}
 	return []runner.Action{{Name: "healthy", Do: func(context.Context, *runner.Target) error { return nil }}, {
-		Name: runner.ActionStrike,
+		Name: platform.ActionStrike,
 		Due: func(_ context.Context, o *runner.Observer) (string, error) {
 			if _, due := m.ranks[o.Host.Name]; !due || m.gone && asked.Add(1) > 1 {
 				return "", nil

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -20,7 +21,7 @@ func (*rescue) Apply(context.Context, *runner.Target) error { return nil }
 
 func (r *rescue) Procedures() []runner.Procedure {
 	return []runner.Procedure{
-		{Scope: runner.OnSurvivors | r.more, Steps: []runner.Step{{Role: "thing", Action: "agree"}}},
+		{Scope: platform.OnSurvivors | r.more, Steps: []runner.Step{{Role: "thing", Action: "agree"}}},
 	}
 }
 
@@ -44,7 +45,7 @@ func TestARefusedFailoverGivesUpNoHost(t *testing.T) {
 		Problem: advice.Problem{What: advice.Say("db1 is silent")}}}}
 	l := newLab(t)
 	l.down, l.more = []string{"db1"}, runner.Registry{
-		{Name: "rescue", New: func() runner.Role { return &rescue{runner.RemovesLost} }},
+		{Name: "rescue", New: func() runner.Role { return &rescue{platform.RemovesLost} }},
 		{Name: "patient", Group: "postgres", New: func() runner.Role {
 			return &patient{findings: aboutLost, reported: &atomic.Bool{}}
 		}},

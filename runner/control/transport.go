@@ -33,7 +33,7 @@ func (r Remote) Open(ctx context.Context, c inventory.Connection, host string) (
 	return r.startBinary(ctx, c, host, worker.Verb)
 }
 
-// OpenTunnel is like Open, but starts one end of a runner.Tunnel.
+// OpenTunnel is like Open, but starts one end of a platform.Tunnel.
 func (r Remote) OpenTunnel(ctx context.Context, c inventory.Connection, host string) (Stream, error) {
 	if c.Local && !lacksRoot() {
 		return inProcess{}.OpenTunnel(ctx, c, host)

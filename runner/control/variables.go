@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/playbookinfo"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
@@ -182,7 +183,7 @@ func (p *Plan) validateActions() {
 	together := false
 	for entry, hosts := range p.roleEntries() {
 		together = together || p.entryHasScope(entry, runner.AllHosts)
-		if p.entryHasScope(entry, runner.SharedMachines) {
+		if p.entryHasScope(entry, platform.SharedMachines) {
 			p.validateShared(entry.Role, entry.Action, hosts)
 		}
 		if action, _ := findAction(p.options.Registry, entry); action.Needs == nil {
@@ -230,7 +231,7 @@ func (r *run) noteUnreachable(host string, failure *runner.Failure) {
 	r.gone = append(r.gone, host)
 	r.mu.Unlock()
 	verb := "stop"
-	if r.plan.hasScope(runner.Lifecycle) {
+	if r.plan.hasScope(platform.Lifecycle) {
 		verb = "start"
 	}
 	r.emitEvent(runner.Event{

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/placement"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
@@ -69,7 +70,7 @@ func (f *fleet) outlineCluster(cluster string) runner.Watched {
 	for _, m := range f.managedMembers(cluster) {
 		watched.Hosts = append(watched.Hosts, m.peer.Outline())
 		for _, role := range m.roles {
-			if a, ok := role.(runner.Rotator); ok && watched.Authority == "" {
+			if a, ok := role.(platform.Rotator); ok && watched.Authority == "" {
 				watched.Authority, watched.Next = a.Authority(), a.NextAuthority()
 			}
 		}
@@ -134,7 +135,7 @@ func (p *Plan) validateMonitored() {
 			continue
 		}
 		for _, entry := range p.options.Registry {
-			if _, ok := m.roles[entry.Name].(runner.Rotator); ok || entry.Name == placement.ClusterRole {
+			if _, ok := m.roles[entry.Name].(platform.Rotator); ok || entry.Name == placement.ClusterRole {
 				m.roles[entry.Name].Validate(p.fleet.roleView(m, entry.Name))
 			}
 		}
@@ -220,7 +221,7 @@ func (p *Plan) warnAboutWatchers() {
 // isForWatchers reports whether a play is for the monitor hosts of other clusters.
 func (p *Plan) isForWatchers(planned PlannedPlay) bool {
 	return slices.ContainsFunc(planned.Play.Roles, func(entry playbooks.RoleEntry) bool {
-		return p.entryHasScope(entry, runner.OnWatchers)
+		return p.entryHasScope(entry, platform.OnWatchers)
 	})
 }
 

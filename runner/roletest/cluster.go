@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/consult"
@@ -76,7 +77,7 @@ func (c Cluster) Validate(t testing.TB, host, role string) *Problems {
 	t.Helper()
 	view, problems := c.View(t, host, role)
 	c.Role(t, host, role).Validate(view)
-	runner.CheckPorts(view, role)
+	platform.CheckPorts(view, role)
 	return problems
 }
 
@@ -143,7 +144,7 @@ func (c Cluster) Target(t testing.TB, host, role string, h modules.Host, check b
 // newSigner returns a function that signs like the controller, or nil if the registry has no Signer.
 func (c Cluster) newSigner(t testing.TB, host string) func(context.Context, runner.SigningRequest) ([]byte, error) {
 	for _, entry := range c.Registry {
-		if role, ok := c.Role(t, host, entry.Name).(runner.Signer); ok {
+		if role, ok := c.Role(t, host, entry.Name).(platform.Signer); ok {
 			view, _ := c.View(t, host, entry.Name)
 			return func(ctx context.Context, request runner.SigningRequest) ([]byte, error) {
 				return role.Sign(ctx, view, request)
@@ -235,7 +236,7 @@ func (c Cluster) decodeSections(t testing.TB, h Host) map[string]runner.Role {
 	for _, entry := range c.Registry {
 		sections[entry.Name] = c.decodeSection(t, h, entry.Name)
 	}
-	runner.Adapt(sections)
+	platform.Adapt(sections)
 	return sections
 }
 

@@ -14,8 +14,8 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/run/openssh"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // Client is a connection to a host after the login.

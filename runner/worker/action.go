@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/internal/base/rounds"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/guard/override"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/engine"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/modules"
@@ -188,7 +189,7 @@ func (s *session) runAction(ctx context.Context, a wire.Action) wire.Done {
 			return s.runIfDue(ctx, a, action, target)
 		}
 		rounds.End(ctx) // drop cached reads: a service interruption must be based on fresh data
-		keeper, _ := findRole[runner.TurnKeeper](s)
+		keeper, _ := findRole[platform.TurnKeeper](s)
 		if keeper == nil {
 			return runner.Refusing("%s %s interrupts a service, so it needs the maintenance lock", a.Role, a.Name).
 				Because("no role in this cluster provides one").Next("add a role that does, such as etcd")
@@ -395,10 +396,10 @@ func (s *session) recordRun() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), recordTimeout)
 	defer cancel()
-	last := runner.LastRun{User: s.setup.User, Playbook: s.setup.Playbook, Suffix: s.suffix, Ended: time.Now(),
+	last := platform.LastRun{User: s.setup.User, Playbook: s.setup.Playbook, Suffix: s.suffix, Ended: time.Now(),
 		Changed: s.engine.Changed, Failed: s.unfinished || s.refused}
 	for _, entry := range s.worker.Registry {
-		if recorder, ok := entry.New().(runner.Recorder); ok {
+		if recorder, ok := entry.New().(platform.Recorder); ok {
 			_ = recorder.Record(ctx, s.worker.Host, last)
 		}
 	}

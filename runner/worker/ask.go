@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/pgrun/pgrun/internal/packages/bundle"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/consult"
@@ -77,18 +78,18 @@ func (s *session) requestCertificate(ctx context.Context, request runner.Signing
 	if err != nil {
 		return nil, err
 	}
-	return s.askController(ctx, wire.AskSign, body, runner.ErrUnsigned)
+	return s.askController(ctx, wire.AskSign, body, platform.ErrUnsigned)
 }
 
 // requestReach asks the controller to open a new connection to this host.
 func (s *session) requestReach(ctx context.Context) error {
-	_, err := s.askController(ctx, wire.AskReach, nil, runner.ErrNobodyOutside)
+	_, err := s.askController(ctx, wire.AskReach, nil, platform.ErrNobodyOutside)
 	return err
 }
 
 // requestHold requests an action on the cluster's poolers.
 func (s *session) requestHold(ctx context.Context, action string) error {
-	_, err := s.askController(ctx, wire.AskHold, []byte(action), runner.ErrNobodyHolds)
+	_, err := s.askController(ctx, wire.AskHold, []byte(action), platform.ErrNobodyHolds)
 	return err
 }
 
@@ -122,13 +123,13 @@ func (s *session) fetchFile(ctx context.Context, host string, number int) ([]byt
 		if err != nil {
 			return nil, err
 		}
-		return s.askController(ctx, wire.AskEcho, body, runner.ErrNoRelay)
+		return s.askController(ctx, wire.AskEcho, body, platform.ErrNoRelay)
 	}
 	body, err := json.Marshal(wire.Relay{Host: host, Number: number})
 	if err != nil {
 		return nil, err
 	}
-	return s.askController(ctx, wire.AskRelay, body, runner.ErrNoRelay)
+	return s.askController(ctx, wire.AskRelay, body, platform.ErrNoRelay)
 }
 
 // serveOfferedFile replies with a file that this host has offered. Other hosts cannot request any other file.
@@ -141,5 +142,5 @@ func (s *session) readOfferedFile(ctx context.Context, number int) ([]byte, erro
 	if number < 0 || number >= len(s.engine.Offered) {
 		return nil, errors.New("the host has not offered that file")
 	}
-	return s.worker.Host.ReadFile(ctx, s.engine.Offered[number], runner.MostRelayed)
+	return s.worker.Host.ReadFile(ctx, s.engine.Offered[number], platform.MostRelayed)
 }

@@ -6,13 +6,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/runner"
 )
 
 func TestARoleKnowsWhenTheRunBegan(t *testing.T) {
 	var began time.Time
 	role := &scripted{apply: func(ctx context.Context, _ *runner.Target) error {
-		began = runner.Began(ctx)
+		began = platform.Began(ctx)
 		return nil
 	}}
 	before := time.Now().Add(-time.Second)

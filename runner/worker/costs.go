@@ -6,12 +6,13 @@ import (
 
 	"github.com/pgrun/pgrun/internal/change/cost"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/costrule"
 )
 
 // estimateCosts evaluates the cost rules of the roles that the run applies to this host. The rules run concurrently,
 // so that their timeouts do not add up.
-func (s *session) estimateCosts(ctx context.Context, changes []runner.KeyChange) (items []cost.Item) {
-	var results []chan []cost.Item
+func (s *session) estimateCosts(ctx context.Context, changes []runner.KeyChange) (items []costrule.Item) {
+	var results []chan []costrule.Item
 	for _, entry := range s.worker.Registry {
 		declarer, hasRules := s.roles[entry.Name].(cost.Declarer)
 		if !hasRules || !s.willApply(entry.Name) {
@@ -20,7 +21,7 @@ func (s *session) estimateCosts(ctx context.Context, changes []runner.KeyChange)
 		o := s.newObserver(entry.Name)
 		o.Reader = s.worker.Host // a rule that hangs must not share the preview with later steps
 		for _, rule := range declarer.CostRules() {
-			result := make(chan []cost.Item, 1)
+			result := make(chan []costrule.Item, 1)
 			results = append(results, result)
 			go func() { result <- rule.Evaluate(ctx, o, changes) }()
 		}

@@ -5,12 +5,13 @@ import (
 
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/guard/foreign"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/runner"
 )
 
-func (s *session) readDowntime(ctx context.Context) *runner.Downtime {
-	keeper, role := findRole[runner.DowntimeKeeper](s)
+func (s *session) readDowntime(ctx context.Context) *platform.Downtime {
+	keeper, role := findRole[platform.DowntimeKeeper](s)
 	if role == "" {
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/internal/logs/history"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -33,7 +34,7 @@ func (s *session) logRun(ended time.Time) {
 	id := sha256.Sum256([]byte(s.setup.Owner))
 	run := history.Run{
 		ID: fmt.Sprintf("%x", id[:8]), Cluster: s.setup.Cluster, Playbook: s.setup.Playbook, User: s.setup.User,
-		Login: s.worker.Login, Began: runner.Began(runner.WithBegan(context.Background(), s.began)), Ended: ended,
+		Login: s.worker.Login, Began: platform.Began(platform.WithBegan(context.Background(), s.began)), Ended: ended,
 		Release: release.Number, IsFinished: s.isFinished,
 	}
 	if !ended.IsZero() {

@@ -10,6 +10,7 @@ import (
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/engine"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/runner"
@@ -28,7 +29,7 @@ func findRole[T any](s *session) (keeper T, name string) {
 // readProcedureState returns the state of the cluster's unfinished procedure, or nil if there is none. An unreachable
 // etcd also yields nil, because this run may be about to create or repair etcd.
 func (s *session) readProcedureState(ctx context.Context, quorum bool) (j *runner.Journal) {
-	if keeper, role := findRole[runner.JournalKeeper](s); role != "" {
+	if keeper, role := findRole[platform.JournalKeeper](s); role != "" {
 		_ = engine.Guard(func() (err error) {
 			j, err = keeper.Journal(ctx, s.newObserver(role), quorum)
 			return err

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -19,7 +20,7 @@ func TestAStepAsksForANewConnection(t *testing.T) {
 	}{
 		"reached":  {wire.Answer{}, ""},
 		"failed":   {wire.Answer{Failed: "no route to host"}, "no route to host"},
-		"in place": {wire.Answer{Inside: true}, runner.ErrNobodyOutside.Error()},
+		"in place": {wire.Answer{Inside: true}, platform.ErrNobodyOutside.Error()},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var got error
@@ -40,7 +41,8 @@ func TestAStepAsksForANewConnection(t *testing.T) {
 			if done := b.receive().Done; done == nil || done.Failure != nil {
 				t.Fatalf("%+v", done)
 			}
-			if c.want == "" && got != nil || c.want != "" && (got == nil || got.Error() != c.want) || c.answer.Inside != errors.Is(got, runner.ErrNobodyOutside) {
+			if c.want == "" && got != nil || c.want != "" && (got == nil || got.Error() != c.want) ||
+				c.answer.Inside != errors.Is(got, platform.ErrNobodyOutside) {
 				t.Errorf("got %v", got)
 			}
 		})

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"github.com/pgrun/pgrun/internal/guard/groups"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -27,7 +28,7 @@ func (s *session) listEvacuations() (list []runner.BoundEvacuation) {
 
 // needsMaintenanceLock is true for a rolling step, except for a reboot of a monitor host or in a cluster without etcd.
 func (s *session) needsMaintenanceLock(role string, action runner.Action, t *runner.Target) bool {
-	rebooter, is := s.roles[role].(runner.Rebooter)
+	rebooter, is := s.roles[role].(platform.Rebooter)
 	hasNoLock := groups.IsOnlyMonitor(t.Host) || t.Size("etcd")+t.Size("postgres") == 0
 	if is && rebooter.CanReboot(action.Name) && hasNoLock {
 		return false

@@ -19,6 +19,7 @@ import (
 	"github.com/pgrun/pgrun/internal/host/checkmode"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/internal/pg/walindex"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/run/engine"
 	"github.com/pgrun/pgrun/internal/run/wire"
@@ -93,7 +94,7 @@ func (s *session) close() {
 }
 
 func (s *session) handleRequest(ctx context.Context, r wire.Request) {
-	ctx = queries.WithController(runner.WithBegan(ctx, s.began), s.controller)
+	ctx = queries.WithController(platform.WithBegan(ctx, s.began), s.controller)
 	s.setParked(r.Parked)
 	s.partner, s.failed = r.Partner, r.Failed
 	if r.Tasks {
@@ -197,7 +198,7 @@ func (s *session) applySetup(ctx context.Context, setup *wire.Setup) error {
 			s.engine.Settings.Roles = append(s.engine.Settings.Roles, entry.Name)
 		}
 	}
-	runner.Adapt(s.sections)
+	platform.Adapt(s.sections)
 	s.suffix = runner.NewView(setup.Cluster, s.findPeer(setup.Host), nil, nil, nil).Suffix()
 	if err := s.lockHost(ctx, setup); err != nil {
 		return err
@@ -219,7 +220,7 @@ func (s *session) applySetup(ctx context.Context, setup *wire.Setup) error {
 // inheritDefaults lets a running cluster keep what the inventory leaves open.
 func (s *session) inheritDefaults(ctx context.Context) {
 	for name, role := range s.sections {
-		inheritor, ok := role.(runner.Inheritor)
+		inheritor, ok := role.(platform.Inheritor)
 		if !ok || s.worker.Host == nil {
 			continue
 		}
@@ -335,7 +336,7 @@ func (s *session) runTasks(ctx context.Context, body []byte) wire.Reply {
 // isLeader reports whether this host is the leader, according to the Elector role.
 func (s *session) isLeader(ctx context.Context) (bool, error) {
 	for _, entry := range s.worker.Registry {
-		if elector, ok := entry.New().(runner.Elector); ok {
+		if elector, ok := entry.New().(platform.Elector); ok {
 			return elector.Leads(ctx, s.worker.Host)
 		}
 	}

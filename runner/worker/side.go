@@ -3,16 +3,16 @@ package worker
 import (
 	"context"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/engine"
 	"github.com/pgrun/pgrun/internal/run/wire"
-	"github.com/pgrun/pgrun/runner"
 )
 
 // reportSide replies whether the cluster accepts writes.
 func (s *session) reportSide(ctx context.Context, query wire.SideQuery) wire.Reply {
 	done := &wire.Done{}
 	for _, entry := range s.worker.Registry {
-		if reporter, is := entry.New().(runner.SideReporter); is {
+		if reporter, is := entry.New().(platform.SideReporter); is {
 			done.Failure = s.engine.Failure(engine.Guard(func() error {
 				o := s.newObserver(entry.Name)
 				o.Reader = s.worker.Host // bypass check mode, which would cache the results

@@ -4,13 +4,14 @@ import (
 	"context"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/runner"
 )
 
-// findStartCheck returns a role's action runner.ActionStartable, or the zero value if it has none for this host.
+// findStartCheck returns a role's action platform.ActionStartable, or the zero value if it has none for this host.
 func findStartCheck(role runner.Role, v *runner.View) runner.Action {
-	check, has := runner.ActionOf(role, runner.ActionStartable)
-	if !has || !runner.WantsAction(role, runner.ActionStartable, v) {
+	check, has := runner.ActionOf(role, platform.ActionStartable)
+	if !has || !runner.WantsAction(role, platform.ActionStartable, v) {
 		return runner.Action{}
 	}
 	return check

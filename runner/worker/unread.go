@@ -150,7 +150,7 @@ func (r *watchedReader) conclude(status *runner.Status, err error) []runner.Find
 	case isDown:
 		return keepKinds(findings, runner.FaultDown, runner.FaultNotInstalled)
 	}
-	*status = runner.Status{Facts: []runner.Fact{{Name: "state", Value: string(runner.VerdictUnknown)}}}
+	*status = runner.Status{Facts: []runner.Fact{{Name: "state", Value: "unknown"}}}
 	return append(keepKinds(findings, runner.FaultNotInstalled), r.describeUnread(r.blinding))
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -29,8 +30,9 @@ func (r *scripted) Apply(ctx context.Context, t *runner.Target) error { return r
 
 func (r *scripted) Actions() []runner.Action { return r.actions }
 
-func (r *scripted) TakeTurn(ctx context.Context, _ *runner.Target, _ modules.Host, _ string, _ int) (context.Context, runner.Turn, error) {
-	turn := runner.Turn{Confirm: func(context.Context) error { return nil }, Release: func() {}}
+func (r *scripted) TakeTurn(ctx context.Context, _ *runner.Target, _ modules.Host, _ string, _ int,
+) (context.Context, platform.Turn, error) {
+	turn := platform.Turn{Confirm: func(context.Context) error { return nil }, Release: func() {}}
 	if r.confirm != nil {
 		turn.Confirm = r.confirm
 	}

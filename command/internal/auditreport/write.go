@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/status/audit"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 const howToClose = `Merge the lines into the inventory and run site.yml. To accept a finding instead:

@@ -11,9 +11,9 @@ import (
 	"golang.org/x/term"
 
 	"github.com/pgrun/pgrun/command/internal/playbookhelp"
+	"github.com/pgrun/pgrun/internal/run/report"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner/control"
-	"github.com/pgrun/pgrun/runner/report"
 )
 
 // ShowPlan runs a plan in check mode, and closes the reporter.

@@ -10,9 +10,9 @@ import (
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/change/revision"
 	"github.com/pgrun/pgrun/internal/logs/history"
+	"github.com/pgrun/pgrun/internal/run/report"
 	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/report"
 )
 
 // host is what one host has reported.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/duration"
-	"github.com/pgrun/pgrun/runner/report"
+	"github.com/pgrun/pgrun/internal/run/report"
 )
 
 func (e Entry) describeChange() string {

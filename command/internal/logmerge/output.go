@@ -12,8 +12,8 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
+	"github.com/pgrun/pgrun/internal/run/report"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/report"
 )
 
 // Format says how entries are written.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/pgrun/pgrun/command/internal/schema"
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/inventory"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 const writtenText = `wrote %s, and what it needs: passwords in secrets/, and a CA for TLS, whose certificate is ca.crt.

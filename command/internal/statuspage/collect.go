@@ -8,13 +8,13 @@ import (
 	"github.com/pgrun/pgrun/command/internal/auditreport"
 	"github.com/pgrun/pgrun/command/internal/historyreport"
 	"github.com/pgrun/pgrun/internal/logs/history"
+	"github.com/pgrun/pgrun/internal/run/report"
 	"github.com/pgrun/pgrun/internal/status/audit"
 	"github.com/pgrun/pgrun/internal/status/details"
 	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/control"
-	"github.com/pgrun/pgrun/runner/report"
 )
 
 // Collector is a reporter that sorts the events of a read-only run into clusters.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/status/diagnosis"
 	"github.com/pgrun/pgrun/internal/status/layout"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -26,7 +27,7 @@ func (c *Cluster) ListImpact() []Answer {
 		{Question: "Can fail over", Verdict: c.Impact.Failover}, {Question: "Can restore", Verdict: c.Impact.Restore},
 	}
 	for i, a := range answers {
-		if a.State == runner.VerdictYes {
+		if a.State == diagnosis.VerdictYes {
 			answers[i].Class = "good"
 		} else if len(c.Faults) > 0 {
 			answers[i].Class = "bad"

@@ -15,10 +15,10 @@ import (
 
 	"github.com/pgrun/pgrun/command/internal/auditreport"
 	"github.com/pgrun/pgrun/command/internal/historyreport"
+	"github.com/pgrun/pgrun/internal/run/report"
 	"github.com/pgrun/pgrun/internal/status/audit"
 	"github.com/pgrun/pgrun/internal/status/details"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/report"
 )
 
 // Page is what one run has found.

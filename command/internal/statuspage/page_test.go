@@ -17,6 +17,7 @@ import (
 	"github.com/pgrun/pgrun/internal/logs/history"
 	"github.com/pgrun/pgrun/internal/status/audit"
 	"github.com/pgrun/pgrun/internal/status/details"
+	"github.com/pgrun/pgrun/internal/status/diagnosis"
 	"github.com/pgrun/pgrun/internal/status/observed"
 	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/runner"
@@ -67,7 +68,7 @@ func newCluster(name string) *Cluster {
 		record.Event("lb1", observed.Balancer{Writes: []string{"db1"}}),
 		record.Event("lb2", observed.Balancer{Writes: []string{"db1"}}),
 	}
-	yes := runner.Verdict{State: runner.VerdictYes, Why: "through 10.0.0.20"}
+	yes := runner.Verdict{State: diagnosis.VerdictYes, Why: "through 10.0.0.20"}
 	c.Impact = runner.Impact{Writes: yes, Reads: yes, Failover: yes, Restore: yes}
 	c.addHistory("INFO: demoting self because DCS is not accessible and I was a leader")
 	c.addHost("mon1", "berlin", "monitor", "pgmonitor|targets=21|alerts=0")
@@ -205,7 +206,7 @@ func TestFaultsMarkTheirSubject(t *testing.T) {
 
 func TestEffectsAreFolded(t *testing.T) {
 	c := newCluster("shop")
-	c.Impact.Writes = runner.Verdict{State: runner.VerdictNo, Why: "there is no leader"}
+	c.Impact.Writes = runner.Verdict{State: diagnosis.VerdictNo, Why: "there is no leader"}
 	c.Faults = []runner.Event{
 		{Host: "db1", Why: "is full"}, {Host: "db2", Why: "is full", Effect: true},
 		{Host: "lb1", Why: "has no server", Effect: true}, {Host: "lb2", Why: "has no server", Effect: true},

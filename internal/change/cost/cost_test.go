@@ -9,16 +9,18 @@ import (
 	"testing/synctest"
 
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/costrule"
 )
 
 func TestAFailedEstimateIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for name, measure := range map[string]func(context.Context, *Estimate) error{
-			"fails":  func(context.Context, *Estimate) error { return errors.New("down") },
-			"panics": func(context.Context, *Estimate) error { panic("bug") },
-			"hangs":  func(context.Context, *Estimate) error { <-t.Context().Done(); return nil },
+		for name, measure := range map[string]func(context.Context, *costrule.Estimate) error{
+			"fails":  func(context.Context, *costrule.Estimate) error { return errors.New("down") },
+			"panics": func(context.Context, *costrule.Estimate) error { panic("bug") },
+			"hangs":  func(context.Context, *costrule.Estimate) error { <-t.Context().Done(); return nil },
 		} {
-			items := Rule{Keys: "a.*", Measure: measure}.Evaluate(t.Context(), nil, []runner.KeyChange{{Key: "a.b"}, {Key: "c"}})
+			items := costrule.Rule{Keys: "a.*", Measure: measure}.Evaluate(t.Context(), nil,
+				[]runner.KeyChange{{Key: "a.b"}, {Key: "c"}})
 			if len(items) != 1 || items[0].Key != "a.b" || !strings.Contains(items[0].Text, "unknown") {
 				t.Errorf("%s: %+v", name, items)
 			}
@@ -27,10 +29,10 @@ func TestAFailedEstimateIsUnknown(t *testing.T) {
 }
 
 func TestMergeAddsUpHosts(t *testing.T) {
-	got := Merge([]Item{
-		{Key: "a", Host: "lb1", Text: Sessions + " on " + Hosts, Sessions: 2},
-		{Key: "b", Host: "lb1", Text: Sessions, Sessions: Unknown},
-		{Key: "a", Host: "lb2", Text: Sessions + " on " + Hosts, Sessions: 3, IsEndless: true},
+	got := Merge([]costrule.Item{
+		{Key: "a", Host: "lb1", Text: costrule.Sessions + " on " + costrule.Hosts, Sessions: 2},
+		{Key: "b", Host: "lb1", Text: costrule.Sessions, Sessions: costrule.Unknown},
+		{Key: "a", Host: "lb2", Text: costrule.Sessions + " on " + costrule.Hosts, Sessions: 3, IsEndless: true},
 	})
 	if !slices.Equal(got, []runner.Cost{
 		{Key: "a", Text: "5 open sessions on lb1, lb2", Outage: runner.EndlessOutage},
@@ -42,7 +44,7 @@ func TestMergeAddsUpHosts(t *testing.T) {
 
 func TestConditionsHoldInOneDirection(t *testing.T) {
 	for _, x := range []struct {
-		when                    Condition
+		when                    costrule.Condition
 		before, after, fallback string
 	}{
 		{IsLowered, "90", "", "14"},
@@ -53,20 +55,9 @@ func TestConditionsHoldInOneDirection(t *testing.T) {
 		{HasLostEntry, "[a]", "", ""},
 		{HasLostAddresses, "[10.0.0.0/8]", "[10.0.0.0/16]", ""},
 	} {
-		if !x.when.isMet(runner.KeyChange{Old: x.before, New: x.after, Default: x.fallback}) ||
-			x.when.isMet(runner.KeyChange{Old: x.after, New: x.before, Default: x.fallback}) {
+		if !x.when.IsMet(runner.KeyChange{Old: x.before, New: x.after, Default: x.fallback}) ||
+			x.when.IsMet(runner.KeyChange{Old: x.after, New: x.before, Default: x.fallback}) {
 			t.Errorf("%q to %q", x.before, x.after)
-		}
-	}
-}
-
-func TestParseSocketOfIPv6(t *testing.T) {
-	for text, want := range map[string]string{
-		"000000FD000000000000000020000000:1388": "[fd00::20]:5000",
-		"0000000000000000FFFF00001400000A:1388": "10.0.0.20:5000",
-	} {
-		if got := parseSocket(text).String(); got != want {
-			t.Errorf("%s, want %s", got, want)
 		}
 	}
 }

@@ -3,7 +3,6 @@
 package cost
 
 import (
-	"cmp"
 	"context"
 	"net/netip"
 	"reflect"
@@ -15,91 +14,50 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/costrule"
 )
 
 // Declarer is a role that has keys whose change has a cost.
 type Declarer interface {
-	CostRules() []Rule
-}
-
-// Rule states the cost of some keys. It has either a Text, or Measure.
-type Rule struct {
-	// Keys are patterns, separated by spaces, in which * stands for any string.
-	Keys string
-	Kind runner.CostKind
-	// Text is the cost of each changed key for which When is true or nil.
-	Text string
-	When Condition
-	// Measure reads the host. It runs even if none of Keys is known to have changed, as on a host without a revision.
-	Measure func(ctx context.Context, e *Estimate) error
-}
-
-// Covers reports whether a key matches one of the rule's patterns.
-func (r Rule) Covers(key string) bool {
-	return slices.ContainsFunc(strings.Fields(r.Keys), func(pattern string) bool { return isMatch(pattern, key) })
-}
-
-func isMatch(pattern, key string) bool {
-	head, tail, hasStar := strings.Cut(pattern, "*")
-	rest, hasHead := strings.CutPrefix(key, head)
-	if !hasStar || !hasHead {
-		return pattern == key
-	}
-	for i := range len(rest) + 1 {
-		if isMatch(tail, rest[i:]) {
-			return true
-		}
-	}
-	return false
+	CostRules() []costrule.Rule
 }
 
 // Clients returns a rule for keys whose change cuts clients off.
-func Clients(keys string, when Condition, text string) Rule {
-	return Rule{Keys: keys, Kind: runner.CostClients, When: when, Text: text}
+func Clients(keys string, when costrule.Condition, text string) costrule.Rule {
+	return costrule.Rule{Keys: keys, Kind: runner.CostClients, When: when, Text: text}
 }
 
 // Durability returns a rule for keys whose change makes commits less safe.
-func Durability(keys string, when Condition, text string) Rule {
-	return Rule{Keys: keys, Kind: runner.CostDurability, When: when, Text: text}
+func Durability(keys string, when costrule.Condition, text string) costrule.Rule {
+	return costrule.Rule{Keys: keys, Kind: runner.CostDurability, When: when, Text: text}
 }
 
 // Restart returns a rule for keys whose change restarts a service, where its unit is active.
-func Restart(keys, title, unit string) Rule {
-	return Rule{Keys: keys, Kind: runner.CostRestart, Measure: func(ctx context.Context, e *Estimate) error {
-		for _, change := range e.Changes {
-			state, err := e.Unit(ctx, unit)
-			if err != nil {
-				return err
+func Restart(keys, title, unit string) costrule.Rule {
+	return costrule.Rule{Keys: keys, Kind: runner.CostRestart,
+		Measure: func(ctx context.Context, e *costrule.Estimate) error {
+			for _, change := range e.Changes {
+				state, err := e.Unit(ctx, unit)
+				if err != nil {
+					return err
+				}
+				if state.ActiveState == "active" {
+					e.Add(costrule.Item{Key: change.Key, Text: "restarts " + title + " on " + costrule.Hosts})
+				}
 			}
-			if state.ActiveState == "active" {
-				e.Add(Item{Key: change.Key, Text: "restarts " + title + " on " + Hosts})
-			}
-		}
-		return nil
-	}}
-}
-
-// Condition compares a key's values, as YAML. A key that is not set has its default, or "".
-type Condition func(before, after string) bool
-
-func (c Condition) isMet(change runner.KeyChange) bool {
-	if c == nil {
-		return true
-	}
-	before := strings.Trim(cmp.Or(change.Old, change.Default), `"'`)
-	after := strings.Trim(cmp.Or(change.New, change.Default), `"'`)
-	return before != after && c(before, after)
+			return nil
+		}}
 }
 
 // Becomes is met if the key gets one of the values, and had none of them.
-func Becomes(values ...string) Condition {
+func Becomes(values ...string) costrule.Condition {
 	return func(before, after string) bool {
 		return !slices.Contains(values, strings.ToLower(before)) && slices.Contains(values, strings.ToLower(after))
 	}
 }
 
 // Leaves is the reverse of Becomes.
-func Leaves(values ...string) Condition {
+func Leaves(values ...string) costrule.Condition {
 	return func(before, after string) bool { return Becomes(values...)(after, before) }
 }
 
@@ -141,7 +99,7 @@ func HasLostAddresses(before, after string) bool {
 }
 
 // HasMore is met if a word occurs more often than before, such as "absent" in a list of grants.
-func HasMore(word string) Condition {
+func HasMore(word string) costrule.Condition {
 	return func(before, after string) bool { return strings.Count(after, word) > strings.Count(before, word) }
 }
 

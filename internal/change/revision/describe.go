@@ -23,9 +23,9 @@ func Describe(c runner.KeyChange) (key, values string) {
 		key, values = entry+"]", string(c.Kind)
 	case c.IsSecret || c.Kind == "":
 		values = string(c.Kind)
-	case c.Kind == runner.KeyAdded:
+	case c.Kind == KeyAdded:
 		values = unset + " -> " + c.New
-	case c.Kind == runner.KeyRemoved:
+	case c.Kind == KeyRemoved:
 		values = c.Old + " -> " + unset
 	default:
 		values = c.Old + " -> " + c.New
@@ -113,3 +113,10 @@ func findField(v reflect.Value, key string) reflect.Value {
 	}
 	return reflect.Value{}
 }
+
+// The kinds of changes.
+const (
+	KeyAdded   runner.ChangeKind = "added"
+	KeyChanged runner.ChangeKind = "changed"
+	KeyRemoved runner.ChangeKind = "removed"
+)

@@ -112,11 +112,11 @@ func (c Comparison) ListChanges() (changes []runner.KeyChange) {
 
 func (c Comparison) describeChange(key string, old Value) runner.KeyChange {
 	l := c.Keys.leaves[key]
-	change := runner.KeyChange{Key: key, Kind: runner.KeyChanged, IsSecret: l.isSecret || old.Digest != ""}
+	change := runner.KeyChange{Key: key, Kind: KeyChanged, IsSecret: l.isSecret || old.Digest != ""}
 	if !old.isSet() {
-		change.Kind = runner.KeyAdded
+		change.Kind = KeyAdded
 	} else if l.text == "" {
-		change.Kind = runner.KeyRemoved
+		change.Kind = KeyRemoved
 	}
 	if !change.IsSecret {
 		change.Old, change.New = old.Text, l.text

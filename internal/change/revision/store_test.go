@@ -39,7 +39,7 @@ func TestLongListsShowWhatDiffers(t *testing.T) {
 		{"[" + b + ", " + a + "]", "[" + a + "]", "[" + b + ", ...] -> [...]"},
 		{"- " + a, "[" + a, "- " + a + " -> [" + a},
 	} {
-		if _, got := Describe(runner.KeyChange{Kind: runner.KeyChanged, Old: c.before, New: c.after}); got != c.want {
+		if _, got := Describe(runner.KeyChange{Kind: KeyChanged, Old: c.before, New: c.after}); got != c.want {
 			t.Errorf("got %s, want %s", got, c.want)
 		}
 	}

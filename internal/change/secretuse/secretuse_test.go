@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/change/secretuse"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/roles"
@@ -148,7 +149,7 @@ func (a analysis) listActions(entry runner.Entry, steps []runner.Step) (names []
 		step := runner.Step{Role: entry.Name, Action: action.Name}
 		isImplied := takesPart && !slices.Contains(inAnyPlaybook, step) && action.Name != queries.SourceSlots
 		if isImplied || slices.Contains(steps, step) ||
-			slices.Contains([]string{runner.ActionHold, runner.ActionRelease, runner.ActionIdle}, action.Name) {
+			slices.Contains([]string{platform.ActionHold, platform.ActionRelease, platform.ActionIdle}, action.Name) {
 			names = append(names, action.Name)
 		}
 	}
@@ -166,10 +167,10 @@ func isCalled(method types.Object, steps []runner.Step) bool {
 		case "Apply", "Installation", "CostRules":
 			return s.Action == ""
 		case "Sign":
-			return s.Action == "" || roles.Registry().Scope(s.Role, runner.Action{Name: s.Action})&runner.MaySign != 0
+			return s.Action == "" || roles.Registry().Scope(s.Role, runner.Action{Name: s.Action})&platform.MaySign != 0
 		case "Evacuation":
 			entry, _ := roles.Registry().Find(s.Role)
-			rebooter, is := entry.Extended(entry.New()).(runner.Rebooter)
+			rebooter, is := entry.Extended(entry.New()).(platform.Rebooter)
 			return is && rebooter.CanReboot(s.Action)
 		}
 		return true

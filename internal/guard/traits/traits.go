@@ -56,7 +56,7 @@ type Declarer interface {
 // Of returns the traits of a role, which are zero for another program's role.
 func Of(entry runner.Entry) Traits {
 	if entry.New != nil {
-		if declarer, has := entry.New().(Declarer); has {
+		if declarer, has := entry.Extended(entry.New()).(Declarer); has {
 			return declarer.Traits()
 		}
 	}

@@ -2,9 +2,10 @@ package archive
 
 import (
 	"encoding/binary"
-	"github.com/pgrun/pgrun/runner"
 	"strings"
 	"testing"
+
+	"github.com/pgrun/pgrun/internal/platform"
 )
 
 const (
@@ -25,7 +26,7 @@ func TestVacant(t *testing.T) {
 	s.Repositories = []Repository{{Number: 1, Name: "folder"}}
 	s.writeFile("global/pg_control", string(binary.NativeEndian.AppendUint64(nil, 7612345678901234567)))
 	s.fakeProgram("pgbackrest", "cat info")
-	const taken = runner.ArchiveTaken
+	const taken = platform.ArchiveTaken
 	for _, x := range []struct {
 		name, info, says string
 		want             int

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // access is who may connect to a database, and its defaults.

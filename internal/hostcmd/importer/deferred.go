@@ -13,10 +13,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/host/parallelism"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // factDeferred has the work that the receiving side needs once its rows have arrived. Each name is a statement, apart

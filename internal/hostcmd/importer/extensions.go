@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/internal/base/quote"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 const selectExtensions = "SELECT extname FROM pg_catalog.pg_extension"

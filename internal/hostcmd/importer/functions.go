@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // A dump restores the body of a function as text, which the new cluster reads only when it is called.

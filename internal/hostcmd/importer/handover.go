@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // drainStallTimeout is how long clients wait for a replication that does not move. It outlasts the restart of a worker.

@@ -13,9 +13,9 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/pg/pgclient/pgtest"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // fakePair is a source and a new cluster with a verified copy of the database app.

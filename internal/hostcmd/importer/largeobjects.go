@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
-	"github.com/pgrun/pgrun/internal/base/quote"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // largeObject is a large object without its content.

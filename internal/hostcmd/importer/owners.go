@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/internal/base/quote"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 const sharedOwnerManual = "docs/import-sources.md#an-owner-that-cannot-be-granted"

@@ -10,9 +10,9 @@ import (
 	"syscall"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/pg/pguri"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // oldestSource is the first version that prints floats exactly, which the checksums need.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // Database is a database of the source, with what it needs on the new hosts.

@@ -8,9 +8,9 @@ import (
 	"os/exec"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // messages keeps the errors that a program prints. Its other output shows that it works.

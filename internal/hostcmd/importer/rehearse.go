@@ -11,9 +11,9 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // rehearse is a preflight check that also imports the schemas and some rows into a scratch server. It changes neither

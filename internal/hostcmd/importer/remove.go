@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/poll"
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // isReachable reports whether a side has something to clean. The new cluster may lack the database.

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // thisDatabase is the OID of the session's database.

@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/internal/base/quote"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // rightsTransfer is a comparison with the sessions that act on it.

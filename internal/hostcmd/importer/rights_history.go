@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"maps"
 
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/host/release"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // factRights has a rightsHistory under the import's ID, in the new cluster's copy of the first database.

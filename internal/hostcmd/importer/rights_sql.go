@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/base/quote"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // quoteParameter quotes each part, since the whole name may be longer than an identifier.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
-	"github.com/pgrun/pgrun/internal/base/quote"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // clusterSuperuser is the role as which Patroni and pgrun work.

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/internal/base/quote"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // selectUnwritable returns the extension, if any, by the privileges that the session lacks to write a relation's data.

@@ -6,8 +6,8 @@ import (
 	"math/big"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // sequence is a sequence of the copy, whose value on the source is unknown.

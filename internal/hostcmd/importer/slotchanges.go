@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/poll"
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // selectSlotChanges reads the messages of pgoutput, and consumes none. It returns the kinds of change by the OID of

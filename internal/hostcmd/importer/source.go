@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/pg/pguri"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // Source says where a server is, and as whom to log in. It is stored in etcd.

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // copyUnreplicated copies what logical replication leaves out. It also runs before the outage, so that the outage has

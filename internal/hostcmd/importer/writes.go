@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/internal/base/quote"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // A trigger on each table of a blocked side records the transactions that write there. Unlike a statistics counter,

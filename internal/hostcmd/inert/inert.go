@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
-	"github.com/pgrun/pgrun/internal/base/quote"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // Settings maps the names of server settings to their values.

@@ -6,9 +6,9 @@ import (
 	"os"
 	"os/exec"
 
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/internal/pg/pgoptions"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // Argv returns a psql that prints bare rows. It reads no psqlrc, and never prompts for a password.

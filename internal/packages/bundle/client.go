@@ -7,6 +7,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/modules"
 )
 
 // Where a host keeps the index of its bundle. Only pgrun's own apt commands read it, through APT_CONFIG: /etc/apt stays
@@ -69,21 +70,13 @@ type Difference struct {
 	Size     int64
 }
 
-// Settings are a host's part of the inventory, for the controller.
-type Settings struct {
-	Path      string // of the bundle that the host installs from, or ""
-	From      string // the source that a new bundle comes from; "" if none can be made
-	IsFromSet bool   // From is not merely a default
-	URIs      []string
-}
-
 // Setup is what a worker knows of its bundle from the start.
 type Setup struct {
 	Path string `json:"path"` // on the controller
 	// Digest is that of the index. It is "" in a run that needs the bundle only if it has to install something.
 	Digest string `json:"digest,omitempty"`
 	// Needs has the host's packages. On the host that makes a bundle, it has those of each kind of host.
-	Needs []Needs `json:"needs,omitempty"`
+	Needs []modules.PackageNeeds `json:"needs,omitempty"`
 }
 
 // Client is a worker's access to the bundle on the controller.

@@ -182,23 +182,3 @@ func (x Index) Select(specs []string) Index {
 
 // Digest identifies the text of an index.
 func Digest(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text))) }
-
-// Needs are the packages that pgrun may install on a host, each as NAME or NAME=VERSION.
-type Needs struct {
-	Required []string `json:"required,omitempty"`
-	// Optional packages are bundled if the sources have them. A host may never need them.
-	Optional []string `json:"optional,omitempty"`
-}
-
-// Add returns both needs together, sorted.
-func (n Needs) Add(more Needs) Needs {
-	join := func(a, b []string) []string { return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b)))) }
-	return Needs{Required: join(n.Required, more.Required), Optional: join(n.Optional, more.Optional)}
-}
-
-// Has reports whether the needs mention a package, in any version.
-func (n Needs) Has(name string) bool {
-	return slices.ContainsFunc(slices.Concat(n.Required, n.Optional), func(spec string) bool {
-		return spec == name || strings.HasPrefix(spec, name+"=")
-	})
-}

@@ -10,6 +10,7 @@ import (
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/rounds"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -45,7 +46,7 @@ func (s *steps) Foresee(f modules.Foreseen) {
 func (s *steps) Sign(ctx context.Context, request runner.SigningRequest) ([]byte, error) {
 	rounds.End(ctx)
 	if s.Signer == nil {
-		return nil, runner.ErrUnsigned
+		return nil, platform.ErrUnsigned
 	}
 	return s.Signer(ctx, request)
 }
@@ -53,21 +54,23 @@ func (s *steps) Sign(ctx context.Context, request runner.SigningRequest) ([]byte
 func (s *steps) Reach(ctx context.Context) error {
 	rounds.End(ctx)
 	if s.Reacher == nil {
-		return runner.ErrNobodyOutside
+		return platform.ErrNobodyOutside
 	}
 	return s.Reacher(ctx)
 }
 
-func (s *steps) Hold(ctx context.Context) error { return s.runElsewhere(ctx, runner.ActionHold) }
+func (s *steps) Hold(ctx context.Context) error { return s.runElsewhere(ctx, platform.ActionHold) }
 
-func (s *steps) Release(ctx context.Context) error { return s.runElsewhere(ctx, runner.ActionRelease) }
+func (s *steps) Release(ctx context.Context) error {
+	return s.runElsewhere(ctx, platform.ActionRelease)
+}
 
-func (s *steps) Strike(ctx context.Context) error { return s.runElsewhere(ctx, runner.ActionStrike) }
+func (s *steps) Strike(ctx context.Context) error { return s.runElsewhere(ctx, platform.ActionStrike) }
 
 func (s *steps) runElsewhere(ctx context.Context, action string) error {
 	rounds.End(ctx)
 	if s.Holder == nil {
-		return runner.ErrNobodyHolds
+		return platform.ErrNobodyHolds
 	}
 	return s.Holder(ctx, action)
 }
@@ -80,7 +83,7 @@ func (s *steps) Offer(files []string) { s.Offered = files }
 
 func (s *steps) Fetch(ctx context.Context, host string, number int) ([]byte, error) {
 	if s.Fetcher == nil {
-		return nil, runner.ErrNoRelay
+		return nil, platform.ErrNoRelay
 	}
 	return s.Fetcher(ctx, host, number)
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/coreos/go-systemd/v22/dbus"
 
 	"github.com/pgrun/pgrun/internal/base/linux"
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // Job implements modules.Host. The error of a failed job includes the unit's last lines from journald.

@@ -9,6 +9,7 @@ import (
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/costrule"
 )
 
 // Request is a frame from the controller. Exactly one field is set, except that Body, Journal, Parked and Partner may
@@ -213,7 +214,7 @@ type Done struct {
 	// IsChoice is set if the Failure, which no event has reported, is an override.Choice.
 	IsChoice bool `json:"is_choice,omitempty"`
 	// Costs answers Action.Costs.
-	Costs []cost.Item `json:"costs,omitempty"`
+	Costs []costrule.Item `json:"costs,omitempty"`
 	// Again is set when the host has to act once more after the others.
 	Again bool `json:"again,omitempty"`
 	// Last is set when the run should end after this play.

@@ -17,7 +17,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/lists"
-	"github.com/pgrun/pgrun/internal/base/quote"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // The severities of alerts.

@@ -22,7 +22,7 @@ func (v views) hasExpired(role, host string) bool {
 
 // unlessRejected returns the verdict on a failover, unless certificates rule one out.
 func (v views) unlessRejected(verdict runner.Verdict) runner.Verdict {
-	if verdict.State == runner.VerdictNo {
+	if verdict.State == VerdictNo {
 		return verdict
 	}
 	if !slices.ContainsFunc(v.layout.Members, func(host string) bool { return !v.hasExpired(rolePatroni, host) }) {

@@ -186,7 +186,7 @@ func diagnoseState(records, ordered []runner.Event, queried []string) ([]Fault, 
 		return nil, impact
 	}
 	v := collectViews(records, ordered, queried)
-	if impact.Writes.State == runner.VerdictNo {
+	if impact.Writes.State == VerdictNo {
 		faults = v.unfoldOutage(faults)
 	}
 	for i := range faults {
@@ -201,7 +201,7 @@ func diagnoseState(records, ordered []runner.Event, queried []string) ([]Fault, 
 
 // adviseRemoval offers remove-node.yml for a dead member if the rest of the cluster works. It is refused otherwise.
 func adviseRemoval(faults []Fault, impact runner.Impact) {
-	if len(faults) != 1 || !isDead(faults[0].Cause) || impact.Writes.State != runner.VerdictYes {
+	if len(faults) != 1 || !isDead(faults[0].Cause) || impact.Writes.State != VerdictYes {
 		return
 	}
 	if dead := &faults[0]; slices.ContainsFunc(dead.Effects, func(e runner.Event) bool {

@@ -201,7 +201,7 @@ func TestRemovalIsAdvisedOnlyWhileTheRestWorks(t *testing.T) {
 		more    []runner.Event
 		writes  runner.VerdictState
 		advised bool
-	}{{nil, runner.VerdictYes, true}, {nil, runner.VerdictNo, false}, {list(fillDisk("db2")), runner.VerdictYes, false}} {
+	}{{nil, VerdictYes, true}, {nil, VerdictNo, false}, {list(fillDisk("db2")), VerdictYes, false}} {
 		faults := Fold(Order(slices.Concat(dead, c.more), allHosts), allHosts)
 		adviseRemoval(faults, runner.Impact{Writes: runner.Verdict{State: c.writes}})
 		text := formatFolded(faults)

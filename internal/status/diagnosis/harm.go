@@ -18,7 +18,7 @@ func describeHarm(e runner.Event, ability runner.Ability) string {
 		return f.Harm
 	case f.Stops&ability != 0:
 		return "clients " + describeSymptom(e, ability) + " on " + host
-	case f.Code.IsReplicated():
+	case fault.IsReplicated(f.Code):
 		return "some clients " + describeSymptom(e, ability)
 	}
 	return "some clients " + describeSymptom(e, ability) + " on " + host

@@ -34,8 +34,8 @@ func (v views) unlessClosed(verdict runner.Verdict) runner.Verdict {
 	switch {
 	case v.closed.Why != "" && !v.closed.IsPartial:
 		return no("%s", v.closed.Why)
-	case v.closed.IsPartial && verdict.State == runner.VerdictYes:
-		return runner.Verdict{State: runner.VerdictPartly, Why: v.closed.Why}
+	case v.closed.IsPartial && verdict.State == VerdictYes:
+		return runner.Verdict{State: VerdictPartly, Why: v.closed.Why}
 	}
 	return verdict
 }
@@ -45,15 +45,15 @@ func newVerdict(state runner.VerdictState, format string, args ...any) runner.Ve
 }
 
 func yes(format string, args ...any) runner.Verdict {
-	return newVerdict(runner.VerdictYes, format, args...)
+	return newVerdict(VerdictYes, format, args...)
 }
 
 func no(format string, args ...any) runner.Verdict {
-	return newVerdict(runner.VerdictNo, format, args...)
+	return newVerdict(VerdictNo, format, args...)
 }
 
 func unknown(format string, args ...any) runner.Verdict {
-	return newVerdict(runner.VerdictUnknown, format, args...)
+	return newVerdict(VerdictUnknown, format, args...)
 }
 
 func (v views) assessWrites() runner.Verdict {
@@ -74,16 +74,16 @@ func (v views) assessWrites() runner.Verdict {
 	}
 	// Whether its last health check got through is chance.
 	verdict := v.assessPath(runner.Writes, servers, func(observed.Balancer) []string { return servers })
-	if verdict.State != runner.VerdictYes {
+	if verdict.State != VerdictYes {
 		return verdict
 	}
-	return newVerdict(runner.VerdictPartly, "the leader %s responds only intermittently", leader.Name)
+	return newVerdict(VerdictPartly, "the leader %s responds only intermittently", leader.Name)
 }
 
 // assessCommits adds to the verdict on reaching the leader what a missing synchronous replica means.
 func (v views) assessCommits(verdict runner.Verdict) runner.Verdict {
 	switch view := v.bestView(); {
-	case verdict.State == runner.VerdictNo:
+	case verdict.State == VerdictNo:
 	case view.BlocksCommits:
 		return no("commits wait for a replica (synchronous_mode_strict)")
 	case view.HasOneCopy:
@@ -174,7 +174,7 @@ func (v views) assessPath(
 func (v views) explainSilentBalancer(host string, ability runner.Ability) runner.Verdict {
 	for _, e := range v.faults {
 		if e.Host == host && e.Role == roleHAProxy && e.Finding.Hinders&ability != 0 {
-			return runner.Verdict{State: runner.VerdictPartly, Why: describeHarm(e, ability)}
+			return runner.Verdict{State: VerdictPartly, Why: describeHarm(e, ability)}
 		}
 	}
 	return no("HAProxy is not serving on %s", host)
@@ -200,8 +200,8 @@ func (v views) listEntries() ([]string, runner.Verdict) {
 // unlessHindered returns the verdict, unless a fault on one of the hosts keeps some clients out.
 func (v views) unlessHindered(verdict runner.Verdict, ability runner.Ability, hosts []string) runner.Verdict {
 	for _, e := range v.faults {
-		if e.Finding.Hinders&ability != 0 && (e.Finding.Code.IsReplicated() || slices.Contains(hosts, subjectOf(e))) {
-			return runner.Verdict{State: runner.VerdictPartly, Why: describeHarm(e, ability)}
+		if e.Finding.Hinders&ability != 0 && (fault.IsReplicated(e.Finding.Code) || slices.Contains(hosts, subjectOf(e))) {
+			return runner.Verdict{State: VerdictPartly, Why: describeHarm(e, ability)}
 		}
 	}
 	return verdict
@@ -216,7 +216,7 @@ func (v views) assessFailover() runner.Verdict {
 	case !found && v.renewer != "":
 		return no("not while %s renews its lock", v.renewer)
 	case !found:
-		if writes := v.assessWrites(); writes.State == runner.VerdictUnknown {
+		if writes := v.assessWrites(); writes.State == VerdictUnknown {
 			return writes
 		}
 		return no("there is no leader now")
@@ -318,7 +318,7 @@ func (v views) assessRestore() runner.Verdict {
 		why = "later WAL is not archived"
 	}
 	if why != "" {
-		verdict.State, verdict.Why = runner.VerdictPartly, verdict.Why+"; "+why
+		verdict.State, verdict.Why = VerdictPartly, verdict.Why+"; "+why
 	}
 	verdict.Why += describeBacklog(archiver)
 	return verdict

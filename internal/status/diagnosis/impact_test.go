@@ -210,7 +210,7 @@ func TestASilentBalancerAtItsLimitServesSomeClients(t *testing.T) {
 		Code: fault.BalancerClientLimit, Hinders: runner.Writes | runner.Reads,
 	}))
 	got := s.assess()
-	if got.Writes.State != runner.VerdictPartly || got.Reads.Why != "some clients cannot connect on lb1" {
+	if got.Writes.State != VerdictPartly || got.Reads.Why != "some clients cannot connect on lb1" {
 		t.Errorf("%+v", got)
 	}
 }
@@ -230,11 +230,11 @@ func TestADamagedMemberIsNotOfferedForAFailover(t *testing.T) {
 }
 
 func TestImpactOfAClosedCluster(t *testing.T) {
-	for isPartial, want := range map[bool]runner.VerdictState{false: runner.VerdictNo, true: runner.VerdictPartly} {
+	for isPartial, want := range map[bool]runner.VerdictState{false: VerdictNo, true: VerdictPartly} {
 		got := Assess(list(record.Event("db1", observed.Layout{Members: members}),
 			record.Event("db1", newScene().views["db1"]),
 			record.Event("db1", observed.Closed{Why: "an import", IsPartial: isPartial})), nil, members)
-		if got.Writes.State != want || got.Reads.State != want || got.Failover.State != runner.VerdictYes {
+		if got.Writes.State != want || got.Reads.State != want || got.Failover.State != VerdictYes {
 			t.Errorf("want %s, got %+v", want, got)
 		}
 	}

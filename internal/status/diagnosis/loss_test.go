@@ -58,7 +58,7 @@ func TestLossyLeaderThatNobodyHasReadIsNotLost(t *testing.T) {
 	s.killLeader()
 	s.faults = append(s.faults, losePackets("db2", "db1"))
 	faults, impact := s.diagnose()
-	if impact.Writes.State != runner.VerdictUnknown || !strings.Contains(faults[0].Cause.Why, "failover") {
+	if impact.Writes.State != VerdictUnknown || !strings.Contains(faults[0].Cause.Why, "failover") {
 		t.Errorf("got %+v\n%s", impact.Writes, formatFolded(faults))
 	}
 }
@@ -67,7 +67,7 @@ func TestLossyLeaderServesPartlyWhateverItsLastHealthCheck(t *testing.T) {
 	for _, routes := range [][]string{nil, {"db1"}} {
 		s := newScene()
 		s.faults, s.balancers["lb1"] = list(losePackets("db2", "db1")), observed.Balancer{Writes: routes}
-		if writes := s.assess().Writes; writes.State != runner.VerdictPartly {
+		if writes := s.assess().Writes; writes.State != VerdictPartly {
 			t.Errorf("with the routes %v: %+v", routes, writes)
 		}
 	}

@@ -88,7 +88,7 @@ func FindBrokenFailover(layout observed.Layout, events []runner.Event, queried [
 	verdict := v.assessFailover()
 	// A replica's view may be an HA loop behind, so the leader must agree.
 	v.clusters = map[string]observed.Cluster{leader.Name: v.clusters[leader.Name]}
-	if verdict.State != runner.VerdictNo || v.assessFailover().State != runner.VerdictNo {
+	if verdict.State != VerdictNo || v.assessFailover().State != VerdictNo {
 		return nil
 	}
 	f := runner.Finding{

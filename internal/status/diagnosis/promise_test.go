@@ -49,7 +49,7 @@ func TestARenewedLockIsNoFailover(t *testing.T) {
 		}
 		faults, impact := s.diagnose()
 		if w := impact.Writes; !strings.Contains(w.Why, "no failover will come") || w.LockSeconds != 0 ||
-			(w.State == runner.VerdictNo) != isDropped || strings.Contains(faults[0].Cause.Why, "lasts") == isDropped {
+			(w.State == VerdictNo) != isDropped || strings.Contains(faults[0].Cause.Why, "lasts") == isDropped {
 			t.Errorf("dropped %v: %+v\n%s", isDropped, impact, formatFolded(faults))
 		}
 	}

@@ -13,7 +13,7 @@ import (
 // Patroni replaces no such leader, and a switchover would need its help.
 func (v views) adviseFailover(faults []Fault, writes runner.Verdict) {
 	view := v.bestView()
-	if writes.State == runner.VerdictYes || !v.hasSuccessor(view) {
+	if writes.State == VerdictYes || !v.hasSuccessor(view) {
 		return
 	}
 	i := slices.IndexFunc(faults, func(f Fault) bool { return v.disablesLeader(f, view.Leader, writes) })
@@ -29,7 +29,7 @@ func (v views) disablesLeader(f Fault, leader string, writes runner.Verdict) boo
 	switch {
 	case codes(fault.PacketLoss, fault.PostgresHangs, fault.DiskStalled).has(cause):
 		return cause.Host == leader
-	case writes.State != runner.VerdictNo:
+	case writes.State != VerdictNo:
 		return false
 	case join(silentPatroni(), stoppedService().of(rolePgBouncer)).with(fault.SessionsStuck).has(cause):
 		return cause.Host == leader

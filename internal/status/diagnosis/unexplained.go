@@ -23,7 +23,7 @@ func FindBrokenPromises(layout observed.Layout, events []runner.Event, queried [
 	}
 	leader, _ := v.findLeader()
 	report := func(code fault.Code, what string, verdict runner.Verdict, cure advice.Text) {
-		if verdict.State != runner.VerdictNo {
+		if verdict.State != VerdictNo {
 			return
 		}
 		// The hosts do not look at the same moment, so a run looks again, and only warns.

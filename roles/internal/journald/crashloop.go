@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/linux"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/runner"
 )
 
 // maxQuotedLines is how many of its last lines an error quotes for a unit that has logged no error.
@@ -41,7 +41,7 @@ func checkCrashLoop(ctx context.Context, r modules.Reader, unit string, first ti
 	}
 	since, needed := first, 2
 	if state.ActiveState == "failed" { // systemd no longer restarts it
-		since, needed = runner.Began(ctx), 1
+		since, needed = platform.Began(ctx), 1
 	}
 	count, last := Deaths(Read(ctx, r, unit, since), unit)
 	if count < needed {

@@ -4,6 +4,7 @@ package pooling
 import (
 	"time"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -24,5 +25,5 @@ func MaxWait(v *runner.View) time.Duration {
 		return 0
 	}
 	member, _ := rest.PublishedBy(v.First("postgres"))
-	return max(member.Failover, runner.HoldLimit) + electionTime
+	return max(member.Failover, platform.HoldLimit) + electionTime
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/internal/base/quote"
+	"github.com/pgrun/pgrun/modules/quote"
 	"github.com/pgrun/pgrun/roles/internal/pgtext"
 	"github.com/pgrun/pgrun/runner"
 )

@@ -105,3 +105,9 @@ type CopyChooser struct {
 	// Describe returns what the variables alone say.
 	Describe func(*runner.Observer) (restorekit.Copy, error)
 }
+
+// MemberRole is what patroni.Open returns.
+type MemberRole interface{ Seam(MemberHooks) Member }
+
+// BackupRole is what pgbackrest.Open returns.
+type BackupRole interface{ Seam() Backups }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/tools"
 	"github.com/pgrun/pgrun/runner"
@@ -84,7 +85,7 @@ func (t Told) renderHold() string {
 			family, kind = "ip6", "ipv6_addr"
 		}
 		sets += fmt.Sprintf("set held%d { type %s; flags timeout; elements = { %s timeout %.0fs }; }\n", i, kind, address,
-			runner.HoldLimit.Seconds())
+			platform.HoldLimit.Seconds())
 		rules += fmt.Sprintf("%s daddr @held%d tcp dport != %d tcp flags & (syn | ack) == syn drop\n", family, i, t.Page)
 	}
 	return fmt.Sprintf("table %s\ndelete table %[1]s\ntable %[1]s {\n%schain hold {\n"+

@@ -13,9 +13,9 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/postgresql"
 	"github.com/pgrun/pgrun/internal/ansible/value"
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/pg/pgclient"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 var (

@@ -6,10 +6,10 @@ import (
 	"fmt"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/pg/pgclient"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // querier is the part of a connection that the modules use.

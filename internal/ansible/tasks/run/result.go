@@ -15,8 +15,8 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/value"
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/quote"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -158,7 +158,7 @@ func listProxies() []string {
 }
 
 // Resolve fetches the package lists, and returns all that an empty system needs for each of the sets.
-func (w *Workspace) Resolve(ctx context.Context, sets []bundle.Needs) (bundle.Index, error) {
+func (w *Workspace) Resolve(ctx context.Context, sets []modules.PackageNeeds) (bundle.Index, error) {
 	if _, err := w.runApt(ctx, "apt-get", "update"); err != nil {
 		return nil, modules.Hint(err, "this host must reach the package sources; choose another host with -l HOST, a "+
 			"spare machine with `-i ADDRESS, -l ADDRESS`, or this machine with --local; apt_repo.from names the sources")
@@ -190,7 +190,7 @@ func (w *Workspace) Resolve(ctx context.Context, sets []bundle.Needs) (bundle.In
 }
 
 // checkRequired is needed because apt accepts a name that another package only provides, or that matches as a pattern.
-func checkRequired(index bundle.Index, sets []bundle.Needs) error {
+func checkRequired(index bundle.Index, sets []modules.PackageNeeds) error {
 	for _, set := range sets {
 		for _, spec := range set.Required {
 			if !index.Has(spec) {

@@ -16,6 +16,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
+	"github.com/pgrun/pgrun/modules"
 )
 
 // Bundle is a directory from which hosts install. It is read at its first use.
@@ -44,7 +45,7 @@ func (b *Bundle) Check() (digest string, err error) {
 }
 
 // ListMissing returns the required packages that the bundle does not have.
-func (b *Bundle) ListMissing(needs bundle.Needs) (missing []string) {
+func (b *Bundle) ListMissing(needs modules.PackageNeeds) (missing []string) {
 	c, _ := b.load() // Check reports the error
 	return lists.Filter(needs.Required, func(spec string) bool { return !c.index.Has(spec) })
 }

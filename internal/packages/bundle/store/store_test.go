@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/internal/packages/bundle"
+	"github.com/pgrun/pgrun/modules"
 )
 
 var trixie = bundle.System{OS: "debian", Codename: "trixie", Architecture: "amd64"}
@@ -62,7 +63,7 @@ func makeBundle(t *testing.T) string {
 }
 
 func listMissing(dir string, specs ...string) []string {
-	return New(dir).ListMissing(bundle.Needs{Required: specs, Optional: []string{"absent"}})
+	return New(dir).ListMissing(modules.PackageNeeds{Required: specs, Optional: []string{"absent"}})
 }
 
 func TestABundleKeepsItsOlderVersions(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/internal/change/cost"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/costrule"
 )
 
 // repoConfig is what pgbackrest.conf says about one repository.
@@ -70,7 +71,7 @@ func (c repoConfig) withOption(name, text string) repoConfig {
 }
 
 // describe returns where the repository is, and the key that puts it there.
-func (l location) describe(e *cost.Estimate) (place, key string) {
+func (l location) describe(e *costrule.Estimate) (place, key string) {
 	switch {
 	case l.host != "":
 		return "on " + l.host, "groups.backup"
@@ -84,9 +85,9 @@ func (l location) describe(e *cost.Estimate) (place, key string) {
 
 // MeasureLoss adds the backups that are deleted or given up if the wanted pgbackrest.conf replaces the present one.
 // It reads the repositories only if there may be such backups.
-func MeasureLoss(ctx context.Context, e *cost.Estimate, present, wanted string) {
+func MeasureLoss(ctx context.Context, e *costrule.Estimate, present, wanted string) {
 	read := sync.OnceValue(func() repo.Stanza {
-		ctx, cancel := context.WithTimeout(ctx, cost.Timeout*2/3) // leaves time to report the loss without numbers
+		ctx, cancel := context.WithTimeout(ctx, costrule.Timeout*2/3) // leaves time to report the loss without numbers
 		defer cancel()
 		stanza, _ := repo.Read(ctx, e, repo.Of(e.View)) // each repository's state tells whether it was read
 		return stanza
@@ -103,7 +104,7 @@ func MeasureLoss(ctx context.Context, e *cost.Estimate, present, wanted string) 
 			continue // another backup host may take over S3; the database hosts know
 		}
 		if !isKept {
-			e.Add(cost.Item{Key: key, Text: listHoldings(read(), number, place).describeAbandonment()})
+			e.Add(costrule.Item{Key: key, Text: listHoldings(read(), number, place).describeAbandonment()})
 			next = findSuccessor(after, old)
 		}
 		if next.isByTime != old.policy.isByTime || isLower(old.policy.full, next.full) {
@@ -187,7 +188,7 @@ func (p policy) countExpired(fulls []repo.Backup) int {
 	return max(0, len(FilterBackups(fulls, func(b repo.Backup) bool { return b.End().Before(start) }))-1)
 }
 
-func (h holdings) addExpiredFulls(e *cost.Estimate, before, after policy) {
+func (h holdings) addExpiredFulls(e *costrule.Estimate, before, after policy) {
 	key, when := "pgbackrest.keep_full", "by the next full backup"
 	if after.isByTime {
 		key, when = "pgbackrest.keep_days", "after the next backup"
@@ -198,18 +199,18 @@ func (h holdings) addExpiredFulls(e *cost.Estimate, before, after policy) {
 	fulls := FilterBackups(h.backups, IsFull)
 	switch count := after.countExpired(fulls); {
 	case !h.isKnown || count > before.countExpired(fulls):
-		e.Add(cost.Item{Key: key, Text: h.describeExpiry(fulls[:count], "full backup", when)})
+		e.Add(costrule.Item{Key: key, Text: h.describeExpiry(fulls[:count], "full backup", when)})
 	case before.isByTime == after.isByTime && len(fulls) > 0:
-		e.Add(cost.Item{Key: key, Text: "deletes the backups " + h.place + " sooner, but none yet"})
+		e.Add(costrule.Item{Key: key, Text: "deletes the backups " + h.place + " sooner, but none yet"})
 	}
 }
 
 // addExpiredDiffs follows pgBackRest in counting full backups too, and the next backup.
-func (h holdings) addExpiredDiffs(e *cost.Estimate, keep int) {
+func (h holdings) addExpiredDiffs(e *costrule.Estimate, keep int) {
 	counted := FilterBackups(h.backups, func(b repo.Backup) bool { return b.Type != "incr" })
 	expired := slices.DeleteFunc(counted[:max(0, len(counted)+1-keep)], IsFull)
 	if !h.isKnown || len(expired) > 0 {
-		e.Add(cost.Item{
+		e.Add(costrule.Item{
 			Key:  e.ChooseKey("pgbackrest.options", "pgbackrest.options"),
 			Text: h.describeExpiry(expired, "differential backup", "by the next differential backup"),
 		})

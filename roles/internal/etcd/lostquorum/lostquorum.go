@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
@@ -38,7 +39,7 @@ const (
 func Procedure() runner.Procedure {
 	return runner.Procedure{
 		Name: "recover-quorum", Playbook: "recover-quorum.yml",
-		Scope: runner.AllHosts | runner.OneCluster | runner.OnSurvivors | runner.RemovesLost,
+		Scope: runner.AllHosts | runner.OneCluster | platform.OnSurvivors | platform.RemovesLost,
 		Steps: []runner.Step{
 			{Role: "etcd", Action: Check}, {Role: "patroni", Action: Check}, {Role: "patroni", Action: Plan},
 			{Role: "etcd", Action: Force}, {Role: "etcd", Action: SetAside}, {Role: "patroni", Action: Start},

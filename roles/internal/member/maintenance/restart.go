@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/guard/override"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
@@ -269,7 +270,7 @@ func (w Work) restartPostgres(t *runner.Target) modules.Module {
 			if refused.Undecided() && w.waitForStart(ctx, h, t, before) == nil {
 				return nil
 			}
-			return member.Logs(t.View).WithLog(ctx, h, runner.Began(ctx), err)
+			return member.Logs(t.View).WithLog(ctx, h, platform.Began(ctx), err)
 		}})
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/hostcmd/replica"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
@@ -164,7 +165,7 @@ func (c copyAttempts) lastError(host string) error {
 // ReportCopy reports where this host's data comes from and why, if it is being copied or was during this run.
 func ReportCopy(ctx context.Context, t *runner.Target, isCopying bool) {
 	note, _ := modules.Lookup(ctx, t, replica.WayFile) // Patroni's log has it too
-	if t.Check || note == nil || !isCopying && note.Changed.Before(runner.Began(ctx)) {
+	if t.Check || note == nil || !isCopying && note.Changed.Before(platform.Began(ctx)) {
 		return
 	}
 	if way, _ := t.ReadFile(ctx, replica.WayFile, 0); len(way) > 0 {

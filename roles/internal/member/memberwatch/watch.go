@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
-	"github.com/pgrun/pgrun/runner"
 )
 
 // Watch monitors this host's member during a wait. The operator or the run may just have fixed a problem, so only
@@ -115,8 +115,8 @@ func (w *Watch) checkMember(ctx context.Context, r modules.Reader) error {
 		w.wal = missingWAL{server: n.Started}
 	}
 	if w.start.hasFailedTwice(n, w.Loop+attemptDuration) {
-		if !isRewinding(journald.Read(ctx, r, conf.Unit, runner.Began(ctx))) {
-			return w.WithLog(ctx, r, runner.Began(ctx), errNoStart)
+		if !isRewinding(journald.Read(ctx, r, conf.Unit, platform.Began(ctx))) {
+			return w.WithLog(ctx, r, platform.Began(ctx), errNoStart)
 		}
 		w.start = failedStart{}
 	}
@@ -213,7 +213,7 @@ func (w *Watch) checkMissingWAL(ctx context.Context, r modules.Reader, n rest.No
 	if n.HoldsLock() || time.Since(w.wal.lastRead) < walRetry {
 		return nil
 	}
-	lines := w.serverLog(ctx, r, runner.Began(ctx))
+	lines := w.serverLog(ctx, r, platform.Began(ctx))
 	w.wal.messages = ListTexts(fatalAmong(lines))
 	lines = keepGoneWAL(lines)
 	w.wal.lastRead = time.Now()

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/roles/internal/patroni/health"
@@ -21,7 +22,7 @@ func AskBalancers(ctx context.Context, o *runner.Observer) (Routes, error) {
 		return nil, nil
 	}
 	if o.Local {
-		return Routes{{Host: "the balancers", Unknown: runner.ErrNobodyHolds.Error()}}, nil
+		return Routes{{Host: "the balancers", Unknown: platform.ErrNobodyHolds.Error()}}, nil
 	}
 	return queries.Routes.Ask(ctx, o.Controller)
 }

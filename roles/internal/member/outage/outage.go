@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/naming"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
@@ -240,7 +241,7 @@ func (m pausingModule) Check(ctx context.Context, r modules.Reader) (*modules.Ch
 		return change, nil
 	}
 	apply := change.Apply
-	change.Deadline += 2 * runner.HoldLimit
+	change.Deadline += 2 * platform.HoldLimit
 	change.Apply = func(ctx context.Context, h modules.Host) error {
 		release, missing := m.target.Hold(ctx)
 		if missing != nil {
@@ -286,7 +287,7 @@ func (m pausingModule) warnOfPause(what string, err error) {
 
 // AwaitWrite waits until a write has succeeded through every load balancer.
 func AwaitWrite(ctx context.Context, h modules.Host, p *probe.Probe) error {
-	through := p.Everywhere(runner.HoldLimit, func(failed []string) error {
+	through := p.Everywhere(platform.HoldLimit, func(failed []string) error {
 		return errors.New(strings.Join(failed, "; "))
 	})
 	change, err := through.Check(ctx, h)

@@ -10,13 +10,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles"
 	"github.com/pgrun/pgrun/roles/internal/member/outage"
 	"github.com/pgrun/pgrun/roles/internal/patroni/probe"
-	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
@@ -28,7 +28,7 @@ func TestClientsResumeByTheLeaderKeyAlone(t *testing.T) {
 		{Name: "lb1", Address: "10.0.0.2", Groups: []string{"balancers", "poolers"}},
 	}}
 	c.Hold = func(_ context.Context, action string) error {
-		if action == runner.ActionRelease {
+		if action == platform.ActionRelease {
 			resumed <- reads.Load()
 		}
 		return nil

@@ -11,6 +11,7 @@ import (
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/replica"
 	"github.com/pgrun/pgrun/internal/packages/versions"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
@@ -201,7 +202,7 @@ func AwaitCopy(ctx context.Context, t *runner.Target) error {
 		all := rest.OwnSide(ctx, r, t.View)
 		_, isLeader := all.Find(func(reply rest.Told) bool { return reply.Node.HoldsLock() })
 		if copier, copies := all.Find(func(reply rest.Told) bool { return reply.Node.Copies() }); copies && !isLeader {
-			if why := copyFailure(ctx, r, runner.Began(ctx)); why != "" {
+			if why := copyFailure(ctx, r, platform.Began(ctx)); why != "" {
 				return "", modules.Hopeless(fmt.Errorf("the copy of %s has failed: %s", PartnerName(t.View), why))
 			}
 			busy = time.Now()

@@ -16,6 +16,7 @@ import (
 	"github.com/pgrun/pgrun/internal/host/checkmode"
 	"github.com/pgrun/pgrun/internal/pg/dcsvalue"
 	"github.com/pgrun/pgrun/internal/pg/pgusers"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
@@ -291,7 +292,7 @@ func (x memberState) settingErrors(ctx context.Context, reader modules.Reader) [
 			list = append(list, "PostgreSQL reports for "+e.Name+": "+e.Error)
 		}
 	}
-	for _, line := range journald.Matching(journald.Read(ctx, reader, conf.Unit, runner.Began(ctx)), settingFailure, 3) {
+	for _, line := range journald.Matching(journald.Read(ctx, reader, conf.Unit, platform.Began(ctx)), settingFailure, 3) {
 		list = append(list, "Patroni logged: "+line)
 	}
 	return list

@@ -18,6 +18,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/pg/pgusers"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -30,7 +31,7 @@ const (
 	// writeDeadline aborts a write that hangs.
 	writeDeadline = 3 * time.Second
 	// pooledDeadline aborts a write that waits at a pooler. It is longer than a pooler may stay paused.
-	pooledDeadline = runner.HoldLimit + 5*time.Second
+	pooledDeadline = platform.HoldLimit + 5*time.Second
 )
 
 // membersEndpoint names the endpoint of a cluster without balancers.

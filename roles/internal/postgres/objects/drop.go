@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/quote"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -152,7 +152,10 @@ func (w *Wanted) adviseRelease(held []roleDependency) (steps []advice.Text) {
 				quote.ShownIdentifier(h.Role), w.chooseHeir(h.Database), statements)
 		}
 		database := quote.ShownIdentifier(cmp.Or(h.Database, "postgres"))
-		steps = append(steps, advice.Format("%s, connect to database %s and %s", purpose, database, statements))
+		step := advice.Format("%s, connect to database %s and %s", purpose, database, statements)
+		if !slices.ContainsFunc(steps, step.Equal) {
+			steps = append(steps, step)
+		}
 	}
 	return steps
 }

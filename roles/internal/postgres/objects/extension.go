@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/quote"
 	"github.com/pgrun/pgrun/roles/internal/postgres/tuning"
 	"github.com/pgrun/pgrun/runner"
 )

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/status/layout"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 func TestChangeOfOwnerCountsTheObjectsLeft(t *testing.T) {

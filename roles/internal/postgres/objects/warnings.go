@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
-	"github.com/pgrun/pgrun/internal/base/quote"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // unmanagedRolesWarning returns a warning about database roles that are not in the inventory, so that forgotten logins

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/roles/internal/etcd/lostquorum"
 	"github.com/pgrun/pgrun/roles/internal/member"
@@ -30,7 +31,7 @@ import (
 // Patroni attaches the procedures that work on a cluster's members.
 func Patroni(section runner.Role) runner.Role {
 	r := &memberRole{Role: section.(*patroni.Role)}
-	r.seam = r.Seam(seam.MemberHooks{
+	r.seam = patroni.Open(r.Role).(seam.MemberRole).Seam(seam.MemberHooks{
 		RefuseUndecided: restore.RefuseAttachedClone, Verify: r.checkAdoption, Complete: restore.MigrateClone,
 		AddStatus: imports.AddStatus,
 	})
@@ -51,8 +52,8 @@ type memberRole struct {
 }
 
 var (
-	_ runner.Evacuator    = (*memberRole)(nil)
-	_ runner.SourceReader = (*memberRole)(nil)
+	_ runner.Evacuator      = (*memberRole)(nil)
+	_ platform.SourceReader = (*memberRole)(nil)
 )
 
 // Apply shares its state with the actions of the run.
@@ -62,7 +63,7 @@ func (r *memberRole) Apply(ctx context.Context, t *runner.Target) error { return
 func (r *memberRole) Evacuation() runner.Evacuation { return r.seam.Work.Evacuation() }
 
 // Tunnels returns the ways to the source of clone.yml.
-func (*memberRole) Tunnels(v *runner.View) []runner.Tunnel { return clonestate.Tunnels(v) }
+func (*memberRole) Tunnels(v *runner.View) []platform.Tunnel { return clonestate.Tunnels(v) }
 
 // Procedures returns Patroni's multi-step operations: the region procedures, major upgrade, switchover and drill.
 // Switchover and drill do not record their progress, because each of their steps leaves the cluster healthy.
@@ -76,7 +77,7 @@ func (*memberRole) Procedures() []runner.Procedure {
 			Name: "drill", Playbook: "drill.yml", Scope: runner.OneCluster | runner.AllHosts,
 			Steps: []runner.Step{
 				{Role: patroni.Name, Action: "open-drill"},
-				{Role: patroni.Name, Action: "drill", Scope: runner.MayStrike},
+				{Role: patroni.Name, Action: "drill", Scope: platform.MayStrike},
 			},
 		}}...)
 }

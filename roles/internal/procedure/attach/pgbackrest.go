@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/roles/internal/backups/restorekit"
 	"github.com/pgrun/pgrun/roles/internal/procedure/backupexpire"
@@ -18,7 +19,7 @@ import (
 // PgBackRest attaches the restore, the point-in-time copy and the deletion of backups.
 func PgBackRest(section runner.Role) runner.Role {
 	role := section.(*pgbackrest.Role)
-	return backupRole{role, role.Seam()}
+	return backupRole{role, pgbackrest.Open(role).(seam.BackupRole).Seam()}
 }
 
 type backupRole struct {
@@ -33,7 +34,7 @@ func (backupRole) Procedures() []runner.Procedure {
 		Name: "restore-copy", Playbook: "restore-copy.yml", Scope: runner.OneCluster | runner.AllHosts,
 		Steps: []runner.Step{{Role: pgbackrest.Name, Action: "copy"}},
 	}, {
-		Name: "upgrade of pgBackRest", Playbook: "rolling-upgrade.yml", Scope: runner.SharedMachines,
+		Name: "upgrade of pgBackRest", Playbook: "rolling-upgrade.yml", Scope: platform.SharedMachines,
 		Steps: []runner.Step{{Role: pgbackrest.Name, Action: "download"}},
 	}}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/drillkit"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
@@ -48,7 +49,7 @@ func (d Drill) Actions() []runner.Action {
 		{Name: "drill", Takes: takes, OneByOne: true, Once: true, Due: drillDue, Gate: d.Healthy,
 			Settle: member.Settle, Do: d.runDrill},
 		{Name: "close-drill", Takes: takes, Do: d.closeDrill},
-		{Name: runner.ActionStrike, Takes: takes, Due: strikeDue, Rank: strikeRank, Early: d.checkVictim, Do: d.strike},
+		{Name: platform.ActionStrike, Takes: takes, Due: strikeDue, Rank: strikeRank, Early: d.checkVictim, Do: d.strike},
 	}
 }
 

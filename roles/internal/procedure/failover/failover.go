@@ -14,6 +14,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/guard/override"
 	hostcmd "github.com/pgrun/pgrun/internal/hostcmd/failover"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
@@ -32,7 +33,7 @@ const (
 // Procedure returns the procedure of failover.yml.
 func Procedure() runner.Procedure {
 	return runner.Procedure{
-		Name: "failover", Playbook: "failover.yml", Scope: runner.OneCluster | runner.OnSurvivors,
+		Name: "failover", Playbook: "failover.yml", Scope: runner.OneCluster | platform.OnSurvivors,
 		Steps: []runner.Step{{Role: "patroni", Action: checkAction}, {Role: "patroni", Action: promoteAction}},
 	}
 }

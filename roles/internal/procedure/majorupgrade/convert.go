@@ -14,6 +14,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/host/controldata"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
@@ -139,9 +140,9 @@ func (j *job) checkArchived(ctx context.Context, r modules.Reader) error {
 func (j *job) pausePoolers(ctx context.Context, _ modules.Host) (err error) {
 	run := j.upgrade.Run
 	j.plan.Stopped = time.Now()
-	if run.predicted > runner.HoldLimit {
+	if run.predicted > platform.HoldLimit {
 		return &modules.LeftError{Why: fmt.Sprintf("clients would wait for %s, but the limit is %s", run.predicted,
-			runner.HoldLimit)}
+			platform.HoldLimit)}
 	}
 	if run.resumePoolers, err = j.Hold(ctx); err != nil {
 		j.Warn("could not pause PgBouncer: %v", err)

@@ -12,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/internal/host/controldata"
 	"github.com/pgrun/pgrun/internal/hostcmd/upgrade"
 	"github.com/pgrun/pgrun/internal/pg/wal"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
@@ -20,7 +21,6 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/state/upgradestate"
 	"github.com/pgrun/pgrun/roles/postgres"
-	"github.com/pgrun/pgrun/runner"
 )
 
 // maxParts is the maximum number of bundle parts that the controller relays in one play.
@@ -67,7 +67,7 @@ func (j *job) offerBundle(ctx context.Context, h modules.Host, stopped shutdownS
 
 // writeBundle packs the new catalogs for the replicas, and returns the number of files that the archive is split into.
 func (j *job) writeBundle(ctx context.Context, h modules.Host, from, to postgres.Installation) (int, error) {
-	result, err := runHelper(ctx, h, upgrade.Bundle(), from.Data, to.Data, j.workDir(), strconv.Itoa(runner.MostRelayed))
+	result, err := runHelper(ctx, h, upgrade.Bundle(), from.Data, to.Data, j.workDir(), strconv.Itoa(platform.MostRelayed))
 	if err != nil {
 		return 0, err
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/guard/override"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/roles/internal/updates"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -48,7 +49,7 @@ func (w Work) Actions() []runner.Action {
 			Name: ActionUpdate, OneByOne: true, Takes: takes, Due: findUpdateDue, Rank: rankHost,
 			Early: checkUpdate, Before: checkUpdate, Do: w.updateHost,
 		},
-		{Name: runner.ActionRebooted, Due: findUnfinished, Early: w.refusePending, Do: w.finishReboot},
+		{Name: platform.ActionRebooted, Due: findUnfinished, Early: w.refusePending, Do: w.finishReboot},
 		{Name: "close-reboots", Do: closeRun},
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/etcd/etcdtest"
@@ -344,7 +345,7 @@ func (w *world) reportSides(hosts []*worker) {
 	for _, h := range hosts {
 		o := *h.target.Observer
 		o.Reader = h.Host
-		reported := h.role.(runner.SideReporter).Side(w.t.Context(), &o, true)
+		reported := h.role.(platform.SideReporter).Side(w.t.Context(), &o, true)
 		for _, other := range hosts {
 			if other.side != h.side && other.target.PartnerSide.Primary == "" && reported.Partner != "" {
 				other.target.PartnerSide = reported

@@ -5,6 +5,7 @@ package stopstart
 import (
 	"fmt"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/roles/internal/state/downtime"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -43,10 +44,10 @@ func Actions() []runner.Action {
 // Procedures returns the three procedures. They list only the steps that need a scope.
 func Procedures() (list []runner.Procedure) {
 	for _, p := range []runner.Procedure{
-		{Name: "stop"}, {Name: "start", Scope: runner.OnSurvivors}, {Name: "destroy", Scope: runner.Destroys},
+		{Name: "stop"}, {Name: "start", Scope: platform.OnSurvivors}, {Name: "destroy", Scope: platform.Destroys},
 	} {
 		p.Playbook = p.Name + ".yml"
-		p.Scope |= runner.AllHosts | runner.OneCluster | runner.Lifecycle
+		p.Scope |= runner.AllHosts | runner.OneCluster | platform.Lifecycle
 		p.Steps = []runner.Step{{Role: "cluster", Action: p.Name + "-check"}, {Role: "cluster", Action: p.Name + "-begin"}}
 		list = append(list, p)
 	}

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/journal"
 	"github.com/pgrun/pgrun/roles/internal/state/importstate"
@@ -41,14 +42,14 @@ func Procedure() runner.Procedure {
 	return runner.Procedure{
 		Name: name, Playbook: "clone.yml", Scope: runner.OneCluster | runner.AllHosts, Occupies: "postgres",
 		Steps: []runner.Step{
-			{Role: role, Action: Check}, {Role: role, Action: Plan, Scope: runner.ReadsSource},
-			{Role: role, Action: Prepare, Scope: runner.ReadsSource}, {Role: role, Action: CheckCopy},
+			{Role: role, Action: Check}, {Role: role, Action: Plan, Scope: platform.ReadsSource},
+			{Role: role, Action: Prepare, Scope: platform.ReadsSource}, {Role: role, Action: CheckCopy},
 			{Role: role, Action: Begin, NoReturn: true}, {Role: role, Action: Stop}, {Role: role, Action: Replace},
 			{Role: "pgbackrest", Action: Stanza}, {Role: role, Action: Follow},
 			{Role: role, Action: MarkFollowed, Whole: true}, {Role: role, Action: Clean}, {Role: role, Action: Close},
 		},
 		Allows: []runner.Step{
-			{Role: "pgbouncer", Action: runner.ActionRelease}, {Role: role, Action: "resume"}, {Role: role, Action: "reinit"},
+			{Role: "pgbouncer", Action: platform.ActionRelease}, {Role: role, Action: "resume"}, {Role: role, Action: "reinit"},
 			{Role: role, Action: "slots"},
 			{Role: "etcd", Action: "removable"}, {Role: "etcd", Action: "remove"}, {Role: "etcd", Action: "leave"},
 		},

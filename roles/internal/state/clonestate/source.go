@@ -6,6 +6,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/hostcmd/clonesource"
 	"github.com/pgrun/pgrun/internal/pg/pgusers"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/runner"
@@ -44,7 +45,7 @@ func validateSource(v *runner.View, from string) error {
 }
 
 // Tunnels returns the ways to the source's repositories: through its backup hosts, or else through its members.
-func Tunnels(v *runner.View) (tunnels []runner.Tunnel) {
+func Tunnels(v *runner.View) (tunnels []platform.Tunnel) {
 	source := sourceOf(v)
 	hosts := source.Group(runner.Backups)
 	if len(hosts) == 0 {
@@ -53,7 +54,7 @@ func Tunnels(v *runner.View) (tunnels []runner.Tunnel) {
 	}
 	for _, host := range hosts {
 		c := repo.Of(&runner.View{Cluster: source.Name, Host: host})
-		tunnels = append(tunnels, runner.Tunnel{
+		tunnels = append(tunnels, platform.Tunnel{
 			Host: host.Name, Server: []string{clonesource.Serve().Name, c.Stanza, c.User(), c.Config()},
 			Client: []string{clonesource.Connect().Name, pgusers.Superuser},
 		})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/etcd/journalkey"
 	"github.com/pgrun/pgrun/modules"
@@ -54,7 +55,7 @@ func Switchover() runner.Procedure {
 	}
 }
 
-const scope = runner.AllHosts | runner.OnSurvivors
+const scope = runner.AllHosts | platform.OnSurvivors
 
 func listSteps(actions ...string) (list []runner.Step) {
 	for _, action := range actions {

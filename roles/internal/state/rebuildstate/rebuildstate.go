@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -37,7 +38,7 @@ const Playbook = "rebuild-etcd.yml"
 // Procedure returns the procedure of rebuild-etcd.yml.
 func Procedure() runner.Procedure {
 	return runner.Procedure{
-		Name: "rebuild-etcd", Playbook: Playbook, Scope: runner.AllHosts | runner.OneCluster | runner.OnSurvivors,
+		Name: "rebuild-etcd", Playbook: Playbook, Scope: runner.AllHosts | runner.OneCluster | platform.OnSurvivors,
 		Steps: []runner.Step{
 			{Role: "etcd", Action: Check}, {Role: "patroni", Action: Check}, {Role: "patroni", Action: Block},
 			{Role: "patroni", Action: StopPrimary}, {Role: "patroni", Action: StopReplicas},

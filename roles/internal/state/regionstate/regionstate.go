@@ -2,6 +2,7 @@
 package regionstate
 
 import (
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -48,7 +49,7 @@ func Procedures() []runner.Procedure {
 	of := func(name string, first runner.Scope, actions ...string) runner.Procedure {
 		p := runner.Procedure{
 			Name: name, Playbook: name + ".yml", Scope: runner.AllHosts, Occupies: "postgres",
-			Allows: []runner.Step{{Role: "pgbouncer", Action: runner.ActionRelease}},
+			Allows: []runner.Step{{Role: "pgbouncer", Action: platform.ActionRelease}},
 		}
 		for _, action := range append(actions, Close) {
 			p.Steps = append(p.Steps, runner.Step{Role: "patroni", Action: action})
@@ -57,9 +58,9 @@ func Procedures() []runner.Procedure {
 		return p
 	}
 	return []runner.Procedure{
-		of(Switchover, runner.BothSides, Switchable, Prepare, Demote, Promote, Follow),
-		of(Failover, runner.EndsTwoPrimaries, Lost, Fence, Force),
-		of(Rejoin, runner.BothSides|runner.EndsTwoPrimaries, Rejoinable, Begin, Halt, SetAside, Reseed),
+		of(Switchover, platform.BothSides, Switchable, Prepare, Demote, Promote, Follow),
+		of(Failover, platform.EndsTwoPrimaries, Lost, Fence, Force),
+		of(Rejoin, platform.BothSides|platform.EndsTwoPrimaries, Rejoinable, Begin, Halt, SetAside, Reseed),
 	}
 }
 

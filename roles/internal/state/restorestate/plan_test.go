@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/etcd/etcdtest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd"
@@ -75,7 +76,7 @@ func TestAFormerReleasesPlanBecomesProcedureState(t *testing.T) {
 	} {
 		h, o := threeMembers(t, former+more)
 		for _, when := range []string{"as it was left", "written again"} {
-			j, err := etcd.New().(runner.JournalKeeper).Journal(t.Context(), o, true)
+			j, err := etcd.New().(platform.JournalKeeper).Journal(t.Context(), o, true)
 			if err != nil || j.Procedure != "restore" || j.Step != want.step {
 				t.Fatalf("%s: %+v, %v", when, j, err)
 			}

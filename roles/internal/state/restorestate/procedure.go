@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/etcd/journalkey"
 	"github.com/pgrun/pgrun/runner"
@@ -34,7 +35,7 @@ func Procedure() runner.Procedure {
 		},
 		Allows: []runner.Step{
 			// For when another member has taken over, Patroni is paused, or a member cannot follow the leader.
-			{Role: "pgbouncer", Action: runner.ActionRelease}, {Role: "patroni", Action: "switchover"},
+			{Role: "pgbouncer", Action: platform.ActionRelease}, {Role: "patroni", Action: "switchover"},
 			{Role: "patroni", Action: "resume"}, {Role: "patroni", Action: "reinit"}, {Role: "patroni", Action: "slots"},
 			// For when the archive has a gap, or the operator is looking for a better recovery target.
 			{Role: role, Action: "backup"}, {Role: role, Action: "try"},

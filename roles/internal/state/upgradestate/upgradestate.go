@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/etcd/journalkey"
 	"github.com/pgrun/pgrun/modules"
@@ -61,9 +62,9 @@ func Procedure() runner.Procedure {
 			case Repoint, Stanza:
 				step.Role = "pgbackrest"
 			case Rehearse, Link:
-				step.Scope |= runner.MayRelay
+				step.Scope |= platform.MayRelay
 			case Lead, Returned, Serve, Close, Undo:
-				step.Scope |= runner.Parks
+				step.Scope |= platform.Parks
 			}
 			list = append(list, step)
 		}
@@ -76,7 +77,7 @@ func Procedure() runner.Procedure {
 			Serve, Analyze, Finish, Clean, Close, Advise),
 		Undo: steps(Return, Rejoin, Returned, Undoable, Undo, Halt, Repoint, Revive, Recopy, Stanza, Close),
 		Allows: []runner.Step{
-			{Role: "pgbouncer", Action: runner.ActionRelease},
+			{Role: "pgbouncer", Action: platform.ActionRelease},
 			{Role: "pgbackrest", Action: "copyable"}, {Role: "pgbackrest", Action: "copy"},
 		},
 	}

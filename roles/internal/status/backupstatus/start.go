@@ -11,7 +11,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// StartableAction returns the action runner.ActionStartable for the TLS server.
+// StartableAction returns the action platform.ActionStartable for the TLS server.
 func StartableAction(of service.Of, isWanted func(*runner.View) bool) runner.Action {
 	const name = "pgbackrest"
 	action := startcheck.Action(func(v *runner.View) []startcheck.Checker {

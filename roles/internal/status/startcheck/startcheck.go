@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -72,10 +73,10 @@ func (r Result) Findings(host string) []runner.Finding {
 	return []runner.Finding{f}
 }
 
-// Action returns the action runner.ActionStartable for the services of a role.
+// Action returns the action platform.ActionStartable for the services of a role.
 func Action(list func(*runner.View) []Checker) runner.Action {
 	return runner.Action{
-		Name: runner.ActionStartable,
+		Name: platform.ActionStartable,
 		Show: func(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
 			for _, service := range list(o.View) {
 				status.AddFindings(service.Check(ctx, o, OnSuspicion).Findings(o.Host.Name)...)

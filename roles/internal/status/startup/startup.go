@@ -28,7 +28,7 @@ const (
 	socketDir = "/run/postgresql"
 )
 
-// Action returns the action runner.ActionStartable.
+// Action returns the action platform.ActionStartable.
 func Action() runner.Action {
 	return startcheck.Action(func(v *runner.View) []startcheck.Checker {
 		return []startcheck.Checker{startcheck.Service{

@@ -9,13 +9,14 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/postgres/pgserver"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/costrule"
 )
 
 const parameters = "postgres.parameters."
 
 // ListServerRules returns the rules. renderHBA returns the wanted lines of pg_hba.conf.
-func ListServerRules(renderHBA func(*runner.View) []string) []cost.Rule {
-	return []cost.Rule{
+func ListServerRules(renderHBA func(*runner.View) []string) []costrule.Rule {
+	return []costrule.Rule{
 		{Keys: parameters + "*", Kind: runner.CostRestart, Measure: onServer(measureParameters)},
 		{
 			Keys: "postgres.roles[*].password postgres.roles[*].nologin postgres.roles[*].connection_limit " +
@@ -80,8 +81,8 @@ const (
 )
 
 // markEndless makes the costs of a rule outages that last until the change is undone.
-func markEndless(rule cost.Rule) cost.Rule {
-	return cost.Rule{Keys: rule.Keys, Kind: rule.Kind, Measure: func(ctx context.Context, e *cost.Estimate) error {
+func markEndless(rule costrule.Rule) costrule.Rule {
+	return costrule.Rule{Keys: rule.Keys, Kind: rule.Kind, Measure: func(ctx context.Context, e *costrule.Estimate) error {
 		for _, item := range rule.Evaluate(ctx, e.Observer, e.Changes) {
 			item.IsEndless = true
 			e.Add(item)
@@ -94,13 +95,13 @@ func isReplaced(before, after string) bool { return before != "" && after != "" 
 
 // server is an estimate on a host that has data.
 type server struct {
-	*cost.Estimate
+	*costrule.Estimate
 	db     postgres.Server
 	wanted *postgres.Role
 }
 
-func onServer(measure func(context.Context, server) error) func(context.Context, *cost.Estimate) error {
-	return func(ctx context.Context, e *cost.Estimate) error {
+func onServer(measure func(context.Context, server) error) func(context.Context, *costrule.Estimate) error {
+	return func(ctx context.Context, e *costrule.Estimate) error {
 		installed, err := postgres.Running(ctx, e.Observer)
 		if installed.Major == 0 {
 			return err
@@ -121,13 +122,13 @@ func measureParameters(ctx context.Context, s server) error {
 	}
 	settings := pgserver.ByName(live.Rows)
 	if now := settings["archive_command"].Reset; discardsWAL && now != discard && now != "" {
-		s.Add(cost.Item{Key: parameters + "archive_command", Kind: runner.CostBackups, Text: stopsArchiving})
+		s.Add(costrule.Item{Key: parameters + "archive_command", Kind: runner.CostBackups, Text: stopsArchiving})
 	}
 	wanted, _ := s.wanted.Settings()
 	for _, change := range s.Changes {
 		name := strings.ToLower(strings.TrimPrefix(change.Key, parameters))
 		if setting := settings[name]; setting.Context == "postmaster" && !live.Runs(setting, wanted[name]) {
-			s.Add(cost.Item{Key: change.Key, Text: "restarts " + cost.Hosts})
+			s.Add(costrule.Item{Key: change.Key, Text: "restarts " + costrule.Hosts})
 		}
 	}
 	return s.measureMaxConnections(ctx)
@@ -140,7 +141,8 @@ func (s server) measureMaxConnections(ctx context.Context) error {
 	}
 	sessions, err := s.listSessions(ctx)
 	if excess := len(sessions) - s.wanted.MaxConnections(); excess > 0 {
-		s.Add(cost.Item{Key: key, Kind: runner.CostClients, Text: "has no room for " + cost.Sessions, Sessions: excess})
+		s.Add(costrule.Item{Key: key, Kind: runner.CostClients, Text: "has no room for " + costrule.Sessions,
+			Sessions: excess})
 	}
 	return err
 }
@@ -161,7 +163,7 @@ func measureDroppedDatabases(ctx context.Context, s server) error {
 			return err
 		}
 		if size != "" {
-			s.Add(cost.Item{Key: "postgres.databases[" + d.Name + "].state", Text: "drops the database, with " + size})
+			s.Add(costrule.Item{Key: "postgres.databases[" + d.Name + "].state", Text: "drops the database, with " + size})
 		}
 	}
 	return nil

@@ -5,11 +5,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/change/cost"
 	"github.com/pgrun/pgrun/roles/internal/logins"
 	"github.com/pgrun/pgrun/roles/internal/postgres/objects"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/costrule"
 )
 
 const readSessions = `SELECT coalesce(pg_catalog.json_agg(s), '[]') FROM (SELECT usename, datname, client_addr, ssl
@@ -50,7 +50,7 @@ func measureRoles(ctx context.Context, s server) error {
 		}
 		for _, item := range live.compare(wanted) {
 			item.Key, item.Sessions = "postgres.roles["+wanted.Name+"]."+item.Key, live.Sessions
-			item.Text += " (" + cost.Sessions + ")"
+			item.Text += " (" + costrule.Sessions + ")"
 			if !live.IsOnReplica || s.HasChanged(item.Key) { // a replica may not have replayed an earlier change
 				s.Add(item)
 			}
@@ -60,24 +60,24 @@ func measureRoles(ctx context.Context, s server) error {
 }
 
 // compare returns the costs of making the role the wanted one. Their keys are relative to the role's entry.
-func (r liveRole) compare(wanted postgres.DatabaseRole) (items []cost.Item) {
+func (r liveRole) compare(wanted postgres.DatabaseRole) (items []costrule.Item) {
 	switch {
 	case wanted.State == "absent":
-		return []cost.Item{{Key: "state", Kind: runner.CostData, Text: "drops the role"}}
+		return []costrule.Item{{Key: "state", Kind: runner.CostData, Text: "drops the role"}}
 	case !r.CanLogIn:
 		return nil
 	case wanted.NoLogin:
-		return []cost.Item{{Key: "nologin", Text: "refuses the role's logins"}}
+		return []costrule.Item{{Key: "nologin", Text: "refuses the role's logins"}}
 	}
 	password := wanted.Password.Reveal()
 	if password != "" && strings.HasPrefix(r.Verifier, "SCRAM") && !objects.Verifies(r.Verifier, password) {
-		items = append(items, cost.Item{Key: "password", Text: "refuses logins with the old password"})
+		items = append(items, costrule.Item{Key: "password", Text: "refuses logins with the old password"})
 	}
 	if limit := wanted.ConnectionLimit; limit > 0 && (r.Limit < 0 || limit < r.Limit) {
-		items = append(items, cost.Item{Key: "connection_limit", Text: "refuses logins beyond the new limit"})
+		items = append(items, costrule.Item{Key: "connection_limit", Text: "refuses logins beyond the new limit"})
 	}
 	if !r.HasExpired && isPast(wanted.ValidUntil) {
-		items = append(items, cost.Item{Key: "valid_until", Text: "expires the role's password at once"})
+		items = append(items, costrule.Item{Key: "valid_until", Text: "expires the role's password at once"})
 	}
 	return items
 }
@@ -102,8 +102,8 @@ func measureHBA(ctx context.Context, s server, wanted []string) error {
 		return err
 	}
 	if count := logins.CountLockouts(sessions, strings.Split(string(text), "\n"), wanted); count > 0 {
-		s.Add(cost.Item{
-			Key: s.ChooseKey("", "postgres.hba"), Text: "pg_hba.conf keeps " + cost.Sessions + " from reconnecting",
+		s.Add(costrule.Item{
+			Key: s.ChooseKey("", "postgres.hba"), Text: "pg_hba.conf keeps " + costrule.Sessions + " from reconnecting",
 			Sessions: count, IsEndless: true,
 		})
 	}

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/run/report"
 	"github.com/pgrun/pgrun/runner"
-	"github.com/pgrun/pgrun/runner/report"
 )
 
 // Only the owner can read the log, which has all diffs, even if the file

@@ -311,7 +311,7 @@ func StatusLines(w io.Writer, o Options, hosts []string, clusterOf func(host str
 			fmt.Fprintf(&text, "%s%s: %s\n", prefix, formatHosts(f.Hosts()), cleanLine(describeFault(f.Cause)))
 		}
 		for _, line := range listImpact(impact) {
-			if line.State != runner.VerdictYes {
+			if line.State != diagnosis.VerdictYes {
 				fmt.Fprintf(&text, "%s%s: %s: %s\n", prefix, line.label, line.State, cleanLine(line.Why))
 			}
 		}

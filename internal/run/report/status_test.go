@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/status/observed"
 	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/runner"
@@ -221,7 +222,7 @@ func TestARunFoldsEffectsToo(t *testing.T) {
 			{Host: "db1", Why: "the cause"}, {Host: "db2", Why: "the cause", Effect: true},
 			{Host: "db3", Why: "a consequence", Effect: true},
 		} {
-			e.Event, e.Step = runner.EventWarning, runner.StepDiagnosis
+			e.Event, e.Step = runner.EventWarning, platform.StepDiagnosis
 			r.Event(e)
 		}
 		r.Event(runner.Event{Event: runner.EventRecap})

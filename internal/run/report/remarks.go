@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/duration"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -44,7 +45,7 @@ type remark struct {
 	event runner.Event // the first with that text
 }
 
-func (r remark) isFault() bool { return r.event.Step == runner.StepDiagnosis }
+func (r remark) isFault() bool { return r.event.Step == platform.StepDiagnosis }
 
 // mergeLines converts the remarks to lines, merging identical warnings. If there are too many lines, it also merges
 // other remarks that are identical and adjacent.

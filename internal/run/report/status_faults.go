@@ -7,6 +7,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/status/diagnosis"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -50,11 +51,11 @@ func (s *statusView) formatImpact(impact runner.Impact, healthy bool) string {
 	for _, line := range listImpact(impact) {
 		c := yellow
 		switch {
-		case line.State == runner.VerdictYes:
+		case line.State == diagnosis.VerdictYes:
 			c = green
 		case healthy:
 			c = plain
-		case line.State == runner.VerdictNo:
+		case line.State == diagnosis.VerdictNo:
 			c = red
 		}
 		state := s.view.colorize(c, string(line.State))
@@ -165,7 +166,7 @@ func (v *view) formatCodeLegend() string {
 // cause adds its host to the cause's line.
 func (v *view) foldEffect(e runner.Event) bool {
 	switch {
-	case e.Step != runner.StepDiagnosis || e.Event == runner.EventStart:
+	case e.Step != platform.StepDiagnosis || e.Event == runner.EventStart:
 	case !e.Effect:
 		v.lastCause = e
 	case !v.Verbose && faultText(e) != faultText(v.lastCause):

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -13,7 +14,8 @@ func TestFaultsShowTheirCodeAndCommands(t *testing.T) {
 	f := runner.Finding{Code: "stuck", Object: "a" + escape, Query: "SELECT\n1" + escape}.
 		Cure("it hangs", advice.RunOn("db1", "true"+escape).Say(", then ").Run("site.yml"+escape))
 	e := runner.Event{
-		Event: runner.EventStatus, State: runner.Failed, Step: runner.StepDiagnosis, Host: "db1", Why: f.String(), Finding: f,
+		Event: runner.EventStatus, State: runner.Failed, Step: platform.StepDiagnosis, Host: "db1", Why: f.String(),
+		Finding: f,
 	}
 	const data = `"code":"stuck","object":"a","commands":[{"command":"true","host":"db1"},` +
 		`{"command":"pgrun site.yml","args":["site.yml"]}],"query":"SELECT\n1","headline":"it hangs"}`

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/duration"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -91,7 +92,7 @@ func (v *view) handleEvent(e runner.Event) string {
 	case runner.EventNote:
 		return v.formatRemark(e, "note", dim)
 	case runner.EventWarning:
-		if e.Role == "" && e.Step != runner.StepDiagnosis {
+		if e.Role == "" && e.Step != platform.StepDiagnosis {
 			return v.formatRemark(e, "warning", yellow)
 		}
 		v.warnings.add(e) // shown at the end, where it is not lost among the steps
@@ -108,7 +109,7 @@ func (v *view) handleEvent(e runner.Event) string {
 func (v *view) keepForRecap(e runner.Event) {
 	switch e.Event {
 	case runner.EventStatus:
-		if e.Step == runner.StepDiagnosis {
+		if e.Step == platform.StepDiagnosis {
 			v.faults.add(e)
 		}
 	case runner.EventReport:

@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/run/report"
 	"github.com/pgrun/pgrun/internal/status/observed"
 	"github.com/pgrun/pgrun/internal/status/record"
-	"github.com/pgrun/pgrun/runner/report"
 )
 
 func TestStatusShowsStatements(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/internal/base/quote"
 	"github.com/pgrun/pgrun/internal/status/layout"
+	"github.com/pgrun/pgrun/modules/quote"
 	"github.com/pgrun/pgrun/runner"
 )
 
