@@ -21,7 +21,7 @@ func TestEveryUnitHasItsLimits(t *testing.T) {
 		"roles/service/guest.go":               "the role of the service claims the unit",
 	}
 	definition := regexp.MustCompile(`\[Service\]|"systemd-run"`)
-	coverage := regexp.MustCompile(`"pgrun-[a-z]|\bUnits: +(\[\]string|unitNames)|claims\.Units`)
+	coverage := regexp.MustCompile(`"pgrun-[a-z]|\bUnits: +(\[\]string|unitNames)|claims\.Units|restorekit\.\w+Unit\b`)
 	ownLimit := regexp.MustCompile(`(OOMPolicy|TasksMax)=`)
 	sources, isCovered := readUnitSources(t), map[string]bool{}
 	for path, text := range sources {
