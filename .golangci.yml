@@ -72,6 +72,7 @@ linters:
           files:
             - "${base-path}/advice/**"
             - "${base-path}/internal/base/**"
+            - "${base-path}/modules/quote/**"
             - "${base-path}/internal/queries/**"
             - "${base-path}/runner/consult/**"
             - "${base-path}/internal/fault/**"
@@ -80,6 +81,7 @@ linters:
           allow:
             - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal/base
+            - github.com/pgrun/pgrun/modules/quote
             - github.com/pgrun/pgrun/internal/queries
             - github.com/pgrun/pgrun/runner/consult
             - github.com/pgrun/pgrun/internal/fault
@@ -95,6 +97,7 @@ linters:
           allow:
             - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal/base
+            - github.com/pgrun/pgrun/modules/quote
             - github.com/pgrun/pgrun/internal/queries
             - github.com/pgrun/pgrun/runner/consult
             - github.com/pgrun/pgrun/internal/fault
@@ -111,12 +114,14 @@ linters:
           files:
             - "${base-path}/internal/change/**"
             - "${base-path}/internal/guard/**"
+            - "${base-path}/internal/platform/**"
             - "${base-path}/internal/logs/**"
             - "${base-path}/internal/status/**"
             - "!$test"
           allow:
             - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal/base
+            - github.com/pgrun/pgrun/modules/quote
             - github.com/pgrun/pgrun/internal/queries
             - github.com/pgrun/pgrun/runner/consult
             - github.com/pgrun/pgrun/internal/fault
@@ -127,6 +132,8 @@ linters:
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/internal/change
             - github.com/pgrun/pgrun/internal/guard
+            - github.com/pgrun/pgrun/internal/platform
+            - github.com/pgrun/pgrun/runner/costrule
             - github.com/pgrun/pgrun/internal/logs
             - github.com/pgrun/pgrun/internal/status
             - github.com/pgrun/pgrun/modules$
@@ -143,7 +150,10 @@ linters:
             - "!$test"
           allow:
             - github.com/pgrun/pgrun/config$
+            - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal
+            - github.com/pgrun/pgrun/modules/quote
+            - github.com/pgrun/pgrun/runner/consult
             - github.com/pgrun/pgrun/inventory$
             - github.com/pgrun/pgrun/modules
             - github.com/pgrun/pgrun/playbooks$
@@ -156,13 +166,17 @@ linters:
             - github.com/pgrun/pgrun/config
             - github.com/pgrun/pgrun/internal/ansible/vault
             - github.com/pgrun/pgrun/internal/base
+            - github.com/pgrun/pgrun/modules/quote
           deny: *ours
         inventory:
           list-mode: lax
           files: ["${base-path}/inventory/**"]
           allow:
             - github.com/pgrun/pgrun/config$
+            - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal
+            - github.com/pgrun/pgrun/modules/quote
+            - github.com/pgrun/pgrun/runner/consult
             - github.com/pgrun/pgrun/inventory
           deny: *ours
         playbooks:
@@ -170,7 +184,10 @@ linters:
           files: ["${base-path}/playbooks/**"]
           allow:
             - github.com/pgrun/pgrun/config$
+            - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal
+            - github.com/pgrun/pgrun/modules/quote
+            - github.com/pgrun/pgrun/runner/consult
             - github.com/pgrun/pgrun/inventory$
             - github.com/pgrun/pgrun/playbooks
           deny: *ours
@@ -182,6 +199,7 @@ linters:
             - github.com/pgrun/pgrun/internal/run/moduletest$
             - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal/base
+            - github.com/pgrun/pgrun/modules/quote
             - github.com/pgrun/pgrun/internal/queries
             - github.com/pgrun/pgrun/runner/consult
             - github.com/pgrun/pgrun/internal/fault
@@ -198,6 +216,7 @@ linters:
           allow:
             - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal/base
+            - github.com/pgrun/pgrun/modules/quote
             - github.com/pgrun/pgrun/internal/queries
             - github.com/pgrun/pgrun/runner/consult
             - github.com/pgrun/pgrun/internal/fault
@@ -210,10 +229,11 @@ linters:
           deny: *ours
         wire:
           list-mode: lax
-          files: ["${base-path}/internal/run/wire/**", "${base-path}/runner/report/**", "${base-path}/internal/run/engine/**"]
+          files: ["${base-path}/internal/run/wire/**", "${base-path}/internal/run/report/**", "${base-path}/internal/run/engine/**"]
           allow:
             - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal/base
+            - github.com/pgrun/pgrun/modules/quote
             - github.com/pgrun/pgrun/internal/queries
             - github.com/pgrun/pgrun/runner/consult
             - github.com/pgrun/pgrun/internal/fault
@@ -224,11 +244,13 @@ linters:
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/internal/change
             - github.com/pgrun/pgrun/internal/guard
+            - github.com/pgrun/pgrun/internal/platform
+            - github.com/pgrun/pgrun/runner/costrule
             - github.com/pgrun/pgrun/internal/logs
             - github.com/pgrun/pgrun/internal/status
             - github.com/pgrun/pgrun/modules$
             - github.com/pgrun/pgrun/runner$
-            - github.com/pgrun/pgrun/runner/report$
+            - github.com/pgrun/pgrun/internal/run/report$
             - github.com/pgrun/pgrun/internal/run/wire$
           deny: *ours
         worker:
@@ -236,7 +258,10 @@ linters:
           files: ["${base-path}/runner/worker/**"]
           allow:
             - github.com/pgrun/pgrun/config$
+            - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal
+            - github.com/pgrun/pgrun/modules/quote
+            - github.com/pgrun/pgrun/runner/consult
             - github.com/pgrun/pgrun/modules
             - github.com/pgrun/pgrun/runner$
             - github.com/pgrun/pgrun/runner/worker
@@ -245,9 +270,11 @@ linters:
           list-mode: lax
           files: ["${base-path}/runner/ssh/**", "${base-path}/internal/run/openssh/**"]
           allow:
+            - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal/run/openssh$
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/internal/base
+            - github.com/pgrun/pgrun/modules/quote
             - github.com/pgrun/pgrun/inventory$
             - github.com/pgrun/pgrun/modules$
             - github.com/pgrun/pgrun/runner$
@@ -259,7 +286,10 @@ linters:
           files: ["${base-path}/runner/control/**", "!$test"]
           allow:
             - github.com/pgrun/pgrun/config$
+            - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal
+            - github.com/pgrun/pgrun/modules/quote
+            - github.com/pgrun/pgrun/runner/consult
             - github.com/pgrun/pgrun/inventory$
             - github.com/pgrun/pgrun/modules
             - github.com/pgrun/pgrun/playbooks$
@@ -271,6 +301,7 @@ linters:
           allow:
             - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal/base
+            - github.com/pgrun/pgrun/modules/quote
             - github.com/pgrun/pgrun/internal/queries
             - github.com/pgrun/pgrun/runner/consult
             - github.com/pgrun/pgrun/internal/fault
@@ -281,6 +312,8 @@ linters:
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/internal/change
             - github.com/pgrun/pgrun/internal/guard
+            - github.com/pgrun/pgrun/internal/platform
+            - github.com/pgrun/pgrun/runner/costrule
             - github.com/pgrun/pgrun/internal/logs
             - github.com/pgrun/pgrun/internal/status
             - github.com/pgrun/pgrun/internal/hostcmd
@@ -309,6 +342,7 @@ linters:
             - github.com/pgrun/pgrun/internal/run/moduletest$
             - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal/base
+            - github.com/pgrun/pgrun/modules/quote
             - github.com/pgrun/pgrun/internal/queries
             - github.com/pgrun/pgrun/runner/consult
             - github.com/pgrun/pgrun/internal/fault
@@ -319,6 +353,8 @@ linters:
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/internal/change
             - github.com/pgrun/pgrun/internal/guard
+            - github.com/pgrun/pgrun/internal/platform
+            - github.com/pgrun/pgrun/runner/costrule
             - github.com/pgrun/pgrun/internal/logs
             - github.com/pgrun/pgrun/internal/status
             - github.com/pgrun/pgrun/internal/hostcmd

@@ -113,7 +113,7 @@ cover:
 	$(GO) tool covdata percent -i bin/cover
 
 race: cc $(GOTESTSUM)
-	CGO_ENABLED=1 $(GOTEST) race testname -count 1 -timeout 10m -race ./runner/... ./internal/run/engine/... ./internal/run/wire/...
+	CGO_ENABLED=1 $(GOTEST) race testname -count 1 -timeout 10m -race ./runner/... ./internal/run/engine/... ./internal/run/wire/... ./internal/run/report/...
 
 # The gate. The images are built beside the checks; the labs have the machine to themselves.
 test: docker cc
@@ -122,7 +122,7 @@ test: docker cc
 
 checks: bin/pgrun $(GOTESTSUM)
 	@$(MAKE) --no-print-directory -j1 lint
-	$(GOTEST) unit testname -count 1 -timeout 10m $$($(GO) list ./... | grep -Ev 'pgrun/(runner|internal/run/(engine|wire))')
+	$(GOTEST) unit testname -count 1 -timeout 10m $$($(GO) list ./... | grep -Ev 'pgrun/(runner|internal/run/(engine|wire|report))')
 	@$(MAKE) --no-print-directory race
 
 # The tests of integration/groups.txt from one queue. CONTRIBUTING.md explains the variables.
@@ -141,7 +141,7 @@ bench: bin/pgrun docker
 ifeq ($(GROUP),)
 	@# A missed budget must not hide the later figures.
 	@status=0; \
-	$(GO) test -run '^$$' -bench . -benchtime 3x ./command ./runner/report || status=1; \
+	$(GO) test -run '^$$' -bench . -benchtime 3x ./command ./internal/run/report || status=1; \
 	$(GO) test -timeout 60m -tags bench -count 1 -v -run TestBench ./integration/tests/bench || status=1; \
 	$(MAKE) --no-print-directory bench GROUP="$(BENCH_LABS)" || status=1; \
 	exit $$status

@@ -285,7 +285,7 @@ func (i *instance) runSite(ctx context.Context, snap snapshot, timeout time.Dura
 	_ = os.Remove(i.record) // the file may not exist
 	o := i.siteOptions(snap, timeout)
 	plan, err := control.Prepare(ctx, o)
-	i.printWarnings(snap.problems)
+	printWarnings(i.stderr, snap.problems)
 	if err != nil {
 		return err
 	}

@@ -69,7 +69,7 @@ func (p *program) runInventory(c *cli.Context) error {
 	inv, problems := p.loadInventory(c, options)
 	inv.Groups, inv.Sections = p.registry.Groups(), p.registry.Names()
 	inv.WarnStrays(problems)
-	p.printWarnings(problems)
+	printWarnings(p.stderr, problems)
 	if err := problems.Err(); err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func (p *program) listHosts(c *cli.Context, paths []string) (*inventory.Inventor
 	options.Local = c.Bool("local")
 	inv, problems := p.loadInventory(c, options)
 	if inv.Dynamic() {
-		p.printWarnings(problems)
+		printWarnings(p.stderr, problems)
 		return inv, problems
 	}
 	for _, warning := range problems.Warnings() {

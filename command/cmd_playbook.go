@@ -69,9 +69,9 @@ func (p *program) prepareAndRun(c *cli.Context, options control.Options) error {
 	plan, err := control.Prepare(c.Context, options)
 	if c.Bool("syntax-check") && options.Playbook.Library != nil &&
 		len(taskload.LibraryOf(options.Playbook.Library).Unsupported) > 0 {
-		p.printFirstWarnings(options.Problems, math.MaxInt)
+		printFirstWarnings(p.stderr, options.Problems, math.MaxInt)
 	} else {
-		p.printWarnings(options.Problems)
+		printWarnings(p.stderr, options.Problems)
 	}
 	if err != nil {
 		return err
@@ -116,18 +116,18 @@ func (s *eventRelay) forward(e runner.Event) {
 	s.reporter.Event(e)
 }
 
-func (p *program) printWarnings(problems *config.Problems) {
+func printWarnings(stderr io.Writer, problems *config.Problems) {
 	const limit = 40 // about two screens
-	p.printFirstWarnings(problems, limit)
+	printFirstWarnings(stderr, problems, limit)
 }
 
-func (p *program) printFirstWarnings(problems *config.Problems, limit int) {
+func printFirstWarnings(stderr io.Writer, problems *config.Problems, limit int) {
 	warnings := problems.Warnings()
 	for _, warning := range warnings[:min(len(warnings), limit)] {
-		fmt.Fprintf(p.stderr, "warning: %s\n", warning)
+		fmt.Fprintf(stderr, "warning: %s\n", warning)
 	}
 	if more := len(warnings) - limit; more > 0 {
-		fmt.Fprintf(p.stderr, "warning: and %d more warnings\n", more)
+		fmt.Fprintf(stderr, "warning: and %d more warnings\n", more)
 	}
 }
 
@@ -212,16 +212,22 @@ func (p *program) executePlan(ctx context.Context, plan *control.Plan, shown rep
 	stop := make(chan struct{})
 	ctx, release := handleSignals(ctx, stop, shown.Event)
 	defer release()
-	summary := control.Run(ctx, plan, control.Operator{Report: shown.Event, Stop: stop})
-	shown.Event(summary.Recap())
-	if err := shown.Close(); err != nil {
-		fmt.Fprintf(p.stderr, "pgrun: %v\n", err)
-		summary.Kinds[advice.KindInternal] = true
-	}
-	if code := report.ExitCode(summary.Kinds, summary.Check && summary.Changed()); code != report.ExitOK {
+	if code := showRun(ctx, plan, shown, stop, p.stderr); code != report.ExitOK {
 		return exitCode(code)
 	}
 	return nil
+}
+
+// showRun runs the plan, reports its events, and returns its exit code.
+func showRun(ctx context.Context, plan *control.Plan, shown report.Reporter, stop <-chan struct{},
+	stderr io.Writer) int {
+	summary := control.Run(ctx, plan, control.Operator{Report: shown.Event, Stop: stop})
+	shown.Event(summary.Recap())
+	if err := shown.Close(); err != nil {
+		fmt.Fprintf(stderr, "pgrun: %v\n", err)
+		summary.Kinds[advice.KindInternal] = true
+	}
+	return report.ExitCode(summary.Kinds, summary.Check && summary.Changed())
 }
 
 // playbookOf loads the named playbook. For exec it builds one from the flags.

@@ -43,7 +43,7 @@ func (p *program) bundleInventory(c *cli.Context) (inventoryBundle, error) {
 		return inventoryBundle{}, err
 	}
 	err = p.validateSite(c.Context, inv, problems, inv.Dynamic())
-	p.printWarnings(problems)
+	printWarnings(p.stderr, problems)
 	if err != nil {
 		return inventoryBundle{}, err
 	}

@@ -244,3 +244,8 @@ func hideWord(message, value string) string {
 	}
 	return hid
 }
+
+// VaultWith returns a Vault that has one password.
+func VaultWith(password string) Vault {
+	return vault.Keyring{vault.NewKey("", "the program", func() (string, error) { return password, nil })}.Decrypt
+}

@@ -24,7 +24,8 @@ const growingCluster = `all:
 
 // withPeers returns a context in which the controller gives these answers.
 func withPeers(t *testing.T, answers ...queries.Listing) context.Context {
-	return queries.WithController(t.Context(), consult.Fake(func(context.Context, consult.Request) ([]queries.Listing, error) {
+	return queries.WithController(t.Context(), consult.Fake(func(context.Context, consult.Request) ([]queries.Listing,
+		error) {
 		return answers, nil
 	}))
 }
@@ -112,7 +113,8 @@ func TestChecksOfANewHost(t *testing.T) {
 func TestAHostThatIsSetUpAsksNoPeers(t *testing.T) {
 	for name, text := range listTopologies(t) {
 		c := parseTopology(t, text)
-		ctx := queries.WithController(t.Context(), consult.Fake(func(context.Context, consult.Request) ([]queries.Listing, error) {
+		ctx := queries.WithController(t.Context(), consult.Fake(func(context.Context, consult.Request) ([]queries.Listing,
+			error) {
 			t.Errorf("%s: a host asks its peers", name)
 			return nil, nil
 		}))

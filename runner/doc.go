@@ -4,6 +4,5 @@
 // A role is Go code that runs on its own host, inside `pgrun worker`. It learns about other hosts from the inventory,
 // from what their roles publish, or by querying a service from its own host.
 //
-// The subpackages execute a run: control runs the plays, ssh connects to the hosts, worker and engine run the roles
-// there, wire defines the frames between controller and worker, and report displays the events.
+// The subpackages execute a run: control runs the plays, ssh connects to the hosts, and worker runs the roles there.
 package runner

@@ -13,7 +13,8 @@ const EndsForAll = "the run ends here for all its hosts: if the inventory has ot
 const ArchiveTaken = 6
 
 // Rebooter is a role with rolling actions that may reboot their host. Such an action schedules the reboot and calls
-// runner.Target.Again. The controller then reconnects, runs the role's ActionRebooted, and waits until the cluster is healthy.
+// runner.Target.Again. The controller then reconnects, runs the role's ActionRebooted, and waits until the cluster is
+// healthy.
 // It takes one cluster after the other, and refuses to reboot its own machine.
 type Rebooter interface {
 	// CanReboot must not depend on the role's section.

@@ -1,4 +1,5 @@
-// Package platform is what single built-in roles provide to the engine, such as the maintenance lock and the CA, and what their procedures may ask of it. Another role needs none of this.
+// Package platform is what single built-in roles provide to the engine, such as the maintenance lock and the CA, and
+// what their procedures may ask of it. Another role needs none of this.
 package platform
 
 import (

@@ -28,7 +28,8 @@ const (
 
 // AwaitReload returns the result of the first host that has reloaded a service. ReloadWanted means that this host is
 // the first. It must then call ReportReload, and wait for no other host until it has.
-func AwaitReload(ctx context.Context, c consult.Controller, service string) (state ReloadState, host string, err error) {
+func AwaitReload(ctx context.Context, c consult.Controller, service string) (state ReloadState, host string,
+	err error) {
 	if c == nil {
 		return ReloadWanted, "", nil
 	}

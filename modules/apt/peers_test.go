@@ -31,7 +31,8 @@ client:
 
 func TestMissingPackagesGetThePeersVersions(t *testing.T) {
 	const old = "17.11-1+b1"
-	ctx := queries.WithController(t.Context(), consult.Fake(func(context.Context, consult.Request) ([]queries.Listing, error) {
+	ctx := queries.WithController(t.Context(), consult.Fake(func(context.Context, consult.Request) ([]queries.Listing,
+		error) {
 		return []queries.Listing{
 			{Host: "source1", Foreign: true, Value: map[string]string{"server": "17.12-1", "client": "17.12-1"}},
 			{Host: "lb1", Value: map[string]string{"client": "17.12-1"}},

@@ -103,7 +103,7 @@ func TestStatusNamesADatabaseThatIsReadOnlyForItsOwner(t *testing.T) {
 			t.Fatal(err)
 		}
 		if f, found := findFinding(status, "read_only"); found != (c.want != "") || !strings.Contains(f.String(), c.want) {
-			t.Errorf("%s, %s: got %q", c.database, c.scope, f.Text)
+			t.Errorf("%s, %s: got %q", c.database, c.scope, f.String())
 		}
 	}
 }

@@ -321,7 +321,8 @@ func (next successor) describeLoss(t *runner.Target, old archive.Repository, mom
 	case old.Guest || next.Guest(): // their files have other owners
 		return advice.Format("%s. Also, %s. To copy the repository, see %s", loss, lack, manual)
 	}
-	transfer := fmt.Sprintf("ssh %s sudo tar -C %s -c %s | ssh %s sudo tar -C %[2]s -x", old.Host, path.Dir(next.Directory),
+	transfer := fmt.Sprintf("ssh %s sudo tar -C %s -c %s | ssh %s sudo tar -C %[2]s -x", old.Host,
+		path.Dir(next.Directory),
 		path.Base(next.Directory), next.Address)
 	setAside := fmt.Sprintf("ssh %s 'for d in archive backup; do sudo mv -T %s/$d/%s %[2]s/$d.unused-$(date +%%s) || "+
 		"exit; done'", next.Address, next.Directory, t.Cluster)

@@ -212,7 +212,8 @@ func TestNewBackupHostNamesTheLostMoments(t *testing.T) {
 		}
 		target, steps := c.Target(t, "db1", "pgbackrest", h, x.isCheck)
 		if !x.isLocal {
-			target.Controller = consult.Fake(func(_ context.Context, r consult.Request) ([]consult.Answer[queries.Repository], error) {
+			target.Controller = consult.Fake(func(_ context.Context, r consult.Request) ([]consult.Answer[queries.Repository],
+				error) {
 				if r.Name != string(queries.Backups) {
 					return nil, nil
 				}

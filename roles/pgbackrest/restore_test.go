@@ -31,7 +31,8 @@ func restoreFixture(t *testing.T, plan string) (roletest.Cluster, *etcdtest.Clus
 	t.Helper()
 	c, h := newInventory(t, password), newMachine()
 	c.Registry = append(c.Registry,
-		runner.Registry{{Name: "etcd", Group: "etcd", New: etcd.New, Reads: []string{"pki"}}, {Name: "patroni", Group: "postgres", New: patroni.New, Extend: attach.Patroni,
+		runner.Registry{{Name: "etcd", Group: "etcd", New: etcd.New, Reads: []string{"pki"}}, {Name: "patroni",
+			Group: "postgres", New: patroni.New, Extend: attach.Patroni,
 			Reads: []string{"cluster", "pki", "postgres"}}}...)
 	c.Hosts[0].Groups = []string{"etcd", "postgres"}
 	c.Given = map[string]string{"latest": "true"}

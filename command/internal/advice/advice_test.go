@@ -50,7 +50,8 @@ func wantEverywhere(t *testing.T, r Renderer, format, want string) {
 	text := readAdvice(format)
 	failure := &runner.Failure{Problem: advice.Problem{What: text, Why: text, Steps: []advice.Text{text}}}
 	f := r.render(runner.Event{Host: "db1", Failure: failure}).Failure
-	all := []string{f.Advice().String(), strings.TrimPrefix(r.render(newFault(runner.Finding{}.Cure("x", text))).Why, "x: ")}
+	all := []string{f.Advice().String(), strings.TrimPrefix(r.render(newFault(runner.Finding{}.Cure("x", text))).
+		Why, "x: ")}
 	if !strings.HasPrefix(want, "this run has failed") { // only a first step is deferred
 		all = append(all, f.What.String(), f.Why.String(), r.render(runner.Event{Host: "db1"}.Saying(text)).Why)
 	}

@@ -31,7 +31,8 @@ func TestDiffHidesSecretSettings(t *testing.T) {
 
 func TestReasonsHideSecretSettings(t *testing.T) {
 	var got runner.Event
-	e := &Engine{Settings: SecretSettings{Names: []string{"b"}, Roles: []string{"patroni"}}, Send: func(event runner.Event) { got = event }}
+	e := &Engine{Settings: SecretSettings{Names: []string{"b"}, Roles: []string{"patroni"}},
+		Send: func(event runner.Event) { got = event }}
 	e.Tell(runner.Event{
 		Why:   "a is 1, and should be 2; b is postgres, and should be SEK; SEK",
 		Label: modules.VerbUpdate.Of("settings").Because("a 1 -> 2, b 3 -> 4, c = 5"),

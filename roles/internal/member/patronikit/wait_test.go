@@ -78,7 +78,8 @@ func newKit(t *testing.T, db1, db2 course) (patronikit.Kit, *runner.Target, *fak
 // withRecovery returns a context in which db2 reports a recovery that moves for some time.
 func withRecovery(ctx context.Context, moves time.Duration) context.Context {
 	began := time.Now()
-	return queries.WithController(ctx, consult.Fake(func(context.Context, consult.Request) ([]consult.Answer[queries.Work], error) {
+	return queries.WithController(ctx, consult.Fake(func(context.Context, consult.Request) ([]consult.Answer[queries.Work],
+		error) {
 		done := int64(min(time.Since(began), moves))
 		work := queries.Work{Reading: gauge.Reading{What: "recovery", Unit: gauge.Bytes, Done: done}, Cause: "disk"}
 		return []consult.Answer[queries.Work]{{Host: "db2", Value: work}}, nil

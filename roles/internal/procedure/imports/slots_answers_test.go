@@ -15,7 +15,8 @@ import (
 )
 
 func TestOnlyTheSourcesLeaderMustKeepTheSlots(t *testing.T) {
-	const dead, leader = `{"host":"a","unknown":"no route"},`, `{"host":"b","value":{"States":{"` + permanentSlotsStep + `":`
+	const dead, leader = `{"host":"a","unknown":"no route"},`, `{"host":"b","value":{"States":{"` + permanentSlotsStep +
+		`":`
 	c := roletest.Cluster{Name: "new", Registry: runner.Registry{{Name: "cluster", New: cluster.New}},
 		Hosts: []roletest.Host{{Name: "db1", Address: "10.0.0.1"}}}
 	for _, x := range []struct{ answers, want string }{
@@ -24,7 +25,8 @@ func TestOnlyTheSourcesLeaderMustKeepTheSlots(t *testing.T) {
 		{dead + leader + `"unchanged"}}}`, "0 <nil>"},
 		{leader + `"changed"}},"unknown":"timed out"}`, "b: timed out"},
 		{dead + `{"host":"b"}`, "a: no route; b is not the primary"},
-		{dead + `{"host":"b","value":{"Refusal":{"what":[{"words":"paused"}]}}}`, "b, the source's leader, cannot update its slots: paused"},
+		{dead + `{"host":"b","value":{"Refusal":{"what":[{"words":"paused"}]}}}`,
+			"b, the source's leader, cannot update its slots: paused"},
 	} {
 		target, steps := c.Target(t, "db1", "cluster", fake.New(), false)
 		target.Controller = func(context.Context, consult.Request) ([]byte, error) {

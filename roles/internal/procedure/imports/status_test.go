@@ -62,7 +62,7 @@ func (c statusCase) check(t *testing.T) {
 	}
 	var got strings.Builder
 	for _, f := range status.Findings {
-		fmt.Fprintf(&got, "%s broken=%t: %s\n", f.Code, f.Broken, f.Text)
+		fmt.Fprintf(&got, "%s broken=%t: %s\n", f.Code, f.Broken, f.String())
 	}
 	for _, closed := range record.List[observed.Closed](status) {
 		fmt.Fprintf(&got, "closed partly=%t ", closed.IsPartial)

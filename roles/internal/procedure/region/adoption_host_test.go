@@ -80,7 +80,8 @@ func newAdopter(t *testing.T) *adopter {
 	a := &adopter{
 		Host: fake.New(), etcd: etcdtest.New(etcdtest.Three("db1", "db2", "db3")...), leader: "db1", running: true,
 		own: plainCensus(), source: plainCensus(), given: map[string]string{"to": "shop", "checkpoint": "0/3000028"},
-		replay: standbykit.Replay{Received: 0x30000A0, Replayed: 0x30000A0}, locales: map[string]string{"en_US.UTF-8": "2.41"},
+		replay:  standbykit.Replay{Received: 0x30000A0, Replayed: 0x30000A0},
+		locales: map[string]string{"en_US.UTF-8": "2.41"},
 		region: Region{Follower: standbykit.Follower{
 			Member: member.Member{Namespace: "/service"}, ReplicationPassword: config.NewSecret(`a:b\c`),
 		}},

@@ -149,6 +149,7 @@ func TestTheWaitForTheFirstCopyFailsWithItsError(t *testing.T) {
 		}
 		m.Serve("GET", "http://10.0.0.4:8008/patroni", 503, `{"state": "creating replica"}`)
 		m.Say(strings.Repeat("pg_basebackup: error: no space left\n", 3), "journalctl")
-		outcome{t: t, err: standbykit.AwaitCopy(t.Context(), target)}.wantFailure("the copy of paris has failed", "no space left")
+		outcome{t: t, err: standbykit.AwaitCopy(t.Context(), target)}.wantFailure("the copy of paris has failed",
+			"no space left")
 	})
 }

@@ -364,7 +364,10 @@ func (w *world) runAction(hosts []*worker, name string) error {
 	var group sync.WaitGroup
 	for i, h := range hosts {
 		action, _ := runner.ActionOf(h.role, name)
-		h.target.Controller = consult.Fake(func(context.Context, consult.Request) ([]queries.Listing, error) { return w.routes, nil })
+		h.target.Controller = consult.Fake(func(context.Context, consult.Request) ([]queries.Listing,
+			error) {
+			return w.routes, nil
+		})
 		group.Go(func() { errs[i] = action.Do(ctx, h.target) })
 	}
 	group.Wait()

@@ -33,7 +33,8 @@ func TestDiscardKeepsTheDataOfARunningServer(t *testing.T) {
 		if err := change.Apply(t.Context(), d); (err != nil) != x.kept {
 			t.Errorf("%s: %v", name, err)
 		}
-		for _, file := range []string{pgdata + restorekit.RestoredSuffix + "/whose", "/ts/both" + restorekit.RestoredSuffix + "/PG_17"} {
+		for _, file := range []string{pgdata + restorekit.RestoredSuffix + "/whose", "/ts/both" + restorekit.RestoredSuffix +
+			"/PG_17"} {
 			if kept := d.Content(file) != ""; kept != x.kept {
 				t.Errorf("%s: %s is kept: %t", name, file, kept)
 			}

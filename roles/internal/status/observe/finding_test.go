@@ -34,7 +34,7 @@ func TestAnErrorKeepsItsCodeAndItsCommand(t *testing.T) {
 			t.Errorf("%s: %+v", name, f)
 		}
 	}
-	if f := runner.AllFindings(runner.Status{}, cause)[0]; f.Code != fault.CheckFailed || f.Advice != nil {
+	if f := runner.AllFindings(runner.Status{}, cause)[0]; f.Code != fault.CheckFailed || f.Steps != nil {
 		t.Errorf("a plain error: %+v", f)
 	}
 }

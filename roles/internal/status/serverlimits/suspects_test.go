@@ -37,7 +37,7 @@ func (b burst) examine(t *testing.T) (text string) {
 	logged := logfaults.ReadServer(t.Context(), server.Observer, true, server.NameDataFile)
 	serverlimits.ExamineSuspects(t.Context(), server, &logged, nil)
 	for _, f := range logged.Findings {
-		text += fmt.Sprintf("%s: %s\n", f.Code, f.Text)
+		text += fmt.Sprintf("%s: %s\n", f.Code, f.String())
 	}
 	return strings.TrimSpace(text)
 }

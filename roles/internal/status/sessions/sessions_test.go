@@ -106,7 +106,7 @@ func (h *host) checkFault(t *testing.T, texts ...string) runner.Finding {
 	f := append(findings, runner.Finding{})[0]
 	for _, text := range texts {
 		if !strings.Contains(f.String(), text) {
-			t.Errorf("%q is not in %q", text, f.Text)
+			t.Errorf("%q is not in %q", text, f.String())
 		}
 	}
 	return f

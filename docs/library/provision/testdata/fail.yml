@@ -1,0 +1,4 @@
+- hosts: cache
+  gather_facts: false
+  tasks:
+    - fail: {msg: it is too early}
