@@ -21,7 +21,6 @@ import (
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/internal/logs/history"
-	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/report"
 	"github.com/pgrun/pgrun/internal/status/details"
 	"github.com/pgrun/pgrun/internal/status/observed"
@@ -202,7 +201,7 @@ func (p *program) writePage(c *cli.Context, run statusRun, clusters []*statuspag
 func listConnectFields(cluster access.Cluster) []statuspage.Field {
 	login, _, err := cluster.ChooseLogin("", "")
 	if err != nil {
-		login = platform.Login{Role: "ROLE", Database: "DATABASE"}
+		login = runner.Login{Role: "ROLE", Database: "DATABASE"}
 	}
 	writes := cluster.Target(access.Request{Login: login})
 	reads := cluster.Target(access.Request{Login: login, IsReplica: true})

@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -43,8 +42,8 @@ func simulateCheck(context.Context, modules.Reader) (*modules.Change, error) {
 }
 
 func (*settled) TakeTurn(ctx context.Context, _ *runner.Target, _ modules.Host, _ string, _ int,
-) (context.Context, platform.Turn, error) {
-	return ctx, platform.Turn{Confirm: func(context.Context) error { return nil }, Release: func() {}}, nil
+) (context.Context, runner.Turn, error) {
+	return ctx, runner.Turn{Confirm: func(context.Context) error { return nil }, Release: func() {}}, nil
 }
 
 func (*settled) Actions() []runner.Action {

@@ -133,7 +133,7 @@ func TestOtherProceduresRefuseWithTheAdviceOfAnImport(t *testing.T) {
 		t.Errorf("the step that a restore shares with site.yml: %v", err)
 	}
 	for name, err := range results {
-		if !runner.IsRefused(err) || !strings.Contains(err.Error(), "its own advice") {
+		if !runner.IsRefused(err) || !strings.HasSuffix(err.Error(), "run `pgrun import.yml`") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -5,7 +5,6 @@ package platform
 import (
 	"context"
 
-	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -22,15 +21,7 @@ type TurnKeeper interface {
 	// returned context is canceled when the lock is found to be lost. TakeTurn is never called in check mode, and writes
 	// to the cluster's store directly through h instead of using a step.
 	TakeTurn(ctx context.Context, t *runner.Target, h modules.Host, what string, rank int) (held context.Context,
-		turn Turn, err error)
-}
-
-// Turn is the maintenance lock, which this host holds until it calls Release.
-type Turn struct {
-	// Confirm checks with the store, just before a step, that this host still holds the lock. A host that was frozen for a
-	// while may have lost it without noticing.
-	Confirm func(ctx context.Context) error
-	Release func()
+		turn runner.Turn, err error)
 }
 
 // JournalKeeper is the role that stores a cluster's procedure state.
@@ -40,18 +31,8 @@ type JournalKeeper interface {
 	Journal(ctx context.Context, o *runner.Observer, quorum bool) (*runner.Journal, error)
 }
 
-// Downtime describes a host that stop.yml or destroy.yml has taken out of service.
-type Downtime struct {
-	// Refusal says why, and how to go on.
-	Refusal *advice.Problem
-	// Stopped is set if the host has stopped completely.
-	Stopped bool
-	// Ending is set while start.yml is unfinished. Other runs are allowed then, because it may need a repair.
-	Ending bool
-}
-
 // DowntimeKeeper is the role that records a downtime. The record is on each host, because etcd stops too.
 type DowntimeKeeper interface {
 	// Downtime returns nil for a host that is in service.
-	Downtime(ctx context.Context, r modules.Reader, cluster string) *Downtime
+	Downtime(ctx context.Context, r modules.Reader, cluster string) *runner.Downtime
 }

@@ -3,9 +3,7 @@ package platform
 import (
 	"context"
 	"errors"
-	"time"
 
-	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -17,36 +15,18 @@ type Elector interface {
 	Leads(ctx context.Context, r modules.Reader) (bool, error)
 }
 
-// Login is a database role that applications and people connect as.
-type Login struct {
-	Role     string
-	Database string        // the default database
-	Password config.Secret // empty while the inventory's secrets have not been read
-}
-
 // Authority is a role that provides the CA certificate (PEM) that clients use to verify the servers. Its method returns
 // "" if there is no CA.
 type Authority interface{ Authority() string }
 
 // LoginLister is a role that lists the logins of the cluster's databases.
-type LoginLister interface{ Logins() []Login }
+type LoginLister interface{ Logins() []runner.Login }
 
 // Recorder is a role that records the last run on a host, for monitoring.
 type Recorder interface {
 	// Record is called at the end of every run that could change the host, regardless of the run's roles. The receiver
 	// holds the role's defaults. Record writes nothing if the host is not monitored.
-	Record(ctx context.Context, h modules.Host, last LastRun) error
-}
-
-// LastRun summarizes a run on one host.
-type LastRun struct {
-	User     string // who ran pgrun, and where: ann@laptop
-	Playbook string // file name
-	Suffix   string // see View.Suffix
-	Ended    time.Time
-	Changed  int // steps
-	// Failed is set if the work on the host may be incomplete. It is not set if the operator stopped the run.
-	Failed bool
+	Record(ctx context.Context, h modules.Host, last runner.LastRun) error
 }
 
 // Signer is the role that holds the CA key. It signs on the controller, or with --local in the process that runs the

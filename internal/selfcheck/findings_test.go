@@ -53,7 +53,7 @@ func TestFindingFlawsAreFound(t *testing.T) {
 		`_ = []runner.Finding{{Text: "x"}}`:      lacksCode,
 		`_ = runner.Finding{}.With("x")`:         lacksCode,
 		`f := runner.Finding{}`:                  lacksCode,
-		`f.Advise("x", "y")`:                     isPlainCure,
+		"t.Report(\"run `pgrun site.yml`\", 0)":  isPlainCure,
 		`f.With("x: run site.yml")`:              isPlainCure,
 		"advice.Say(`or ` + \"`pgrun status`\")": isPlainCure,
 		`return runner.Finding{}`:                "",
@@ -136,7 +136,8 @@ func findCallFlaw(call *ast.CallExpr) string {
 	case !is:
 	case isEmptyFinding(method.X):
 		return lacksCode
-	case method.Sel.Name == "Advise" && len(call.Args) == 2:
+	case slices.Contains([]string{"Sprintf", "Report", "Measured"}, method.Sel.Name) && len(call.Args) > 0 &&
+		strings.Contains(types.ExprString(call.Args[0]), "run `pgrun "):
 		return isPlainCure
 	case slices.Contains([]string{"With", "Say", "Cure"}, method.Sel.Name) && len(call.Args) > 0:
 		for node := range ast.Preorder(call.Args[0]) {

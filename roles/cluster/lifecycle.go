@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 
-	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/footprint"
 	"github.com/pgrun/pgrun/roles/internal/state/downtime"
@@ -11,7 +10,7 @@ import (
 )
 
 // Downtime implements platform.DowntimeKeeper.
-func (*Role) Downtime(ctx context.Context, r modules.Reader, name string) *platform.Downtime {
+func (*Role) Downtime(ctx context.Context, r modules.Reader, name string) *runner.Downtime {
 	return downtime.FindDowntime(ctx, r, name)
 }
 

@@ -157,7 +157,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 
 // TakeTurn waits until this host holds the cluster's maintenance lock.
 func (r *Role) TakeTurn(ctx context.Context, t *runner.Target, h modules.Host, what string, rank int,
-) (context.Context, platform.Turn, error) {
+) (context.Context, runner.Turn, error) {
 	return turn.Take(ctx, t, clientOf(h.Send, nearestFirst(t.View)), what, rank)
 }
 

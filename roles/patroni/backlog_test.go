@@ -2,6 +2,7 @@ package patroni_test
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/consult"
 )
 
 // replayer is a replica that begins some MB behind, and replays some MB a second. The zero value keeps up.
@@ -79,7 +81,12 @@ func (s busyScene) run(t *testing.T) (request string, after time.Duration, err e
 	target, _ := in.Target(t, host, "patroni", m, false)
 	target.MaxOutage.IsSet, target.MaxOutage.Max = s.maxOutage > 0, s.maxOutage
 	ctx := t.Context()
-	target.Controller = answerWith(queries.Objection{Host: s.unfit, Value: runner.Refusing("it hangs")})
+	target.Controller = consult.Fake(func(_ context.Context, r consult.Request) ([]queries.Objection, error) {
+		if r.Name != string(queries.Fitness) {
+			return nil, nil
+		}
+		return []queries.Objection{{Host: s.unfit, Value: runner.Refusing("it hangs")}}, nil
+	})
 	action := in.Action(t, host, "patroni", cmp.Or(s.action, "switchover"))
 	if err := action.Gate(ctx, target.Observer); err != nil {
 		t.Errorf("a lag of 0.4 s is refused: %v", err)

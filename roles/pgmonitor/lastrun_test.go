@@ -9,11 +9,12 @@ import (
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/textfiles"
 	"github.com/pgrun/pgrun/roles/pgmonitor"
+	"github.com/pgrun/pgrun/runner"
 )
 
 func TestRecord(t *testing.T) {
 	h, recorder := fake.New(), pgmonitor.New().(platform.Recorder)
-	last := platform.LastRun{User: `corp\ann@laptop`, Playbook: "site.yml", Ended: time.Unix(1e9, 0), Changed: 3,
+	last := runner.LastRun{User: `corp\ann@laptop`, Playbook: "site.yml", Ended: time.Unix(1e9, 0), Changed: 3,
 		Failed: true}
 	if err := recorder.Record(t.Context(), h, last); err != nil || h.Log() != "" {
 		t.Fatalf("a host that nobody watches: %v\n%s", err, h.Log())

@@ -13,7 +13,6 @@ import (
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/guard/plaintext"
-	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/alerts"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -290,7 +289,7 @@ func clusterPrefix(cluster string, labels map[string]string) string {
 }
 
 // Record writes the metrics of a run on monitored hosts.
-func (r *Role) Record(ctx context.Context, h modules.Host, last platform.LastRun) error {
+func (r *Role) Record(ctx context.Context, h modules.Host, last runner.LastRun) error {
 	if found, err := modules.Lookup(ctx, h, textfiles.Dir+last.Suffix); err != nil || found == nil {
 		return err
 	}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/lists"
-	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/postgres/objects"
@@ -227,8 +226,8 @@ func (r *Role) CheckObjects(ctx context.Context, t *runner.Target, leader Server
 }
 
 // Logins returns the inventory's roles that can log in with a password, database owners first.
-func (r *Role) Logins() []platform.Login {
-	var owners, others []platform.Login
+func (r *Role) Logins() []runner.Login {
+	var owners, others []runner.Login
 	for _, role := range r.Roles {
 		if role.NoLogin || role.State == objects.Absent || !role.Password.IsSet() {
 			continue
@@ -237,10 +236,10 @@ func (r *Role) Logins() []platform.Login {
 			return d.Owner == role.Name && d.State != objects.Absent
 		})
 		if i < 0 {
-			others = append(others, platform.Login{Role: role.Name, Database: "postgres", Password: role.Password})
+			others = append(others, runner.Login{Role: role.Name, Database: "postgres", Password: role.Password})
 			continue
 		}
-		owners = append(owners, platform.Login{Role: role.Name, Database: r.Databases[i].Name, Password: role.Password})
+		owners = append(owners, runner.Login{Role: role.Name, Database: r.Databases[i].Name, Password: role.Password})
 	}
 	return append(owners, others...)
 }

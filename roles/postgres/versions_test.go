@@ -32,7 +32,8 @@ func TestRoomForLocksStaysInVersion19(t *testing.T) {
 		{19, postgres.Role{}, "256"},
 		{19, postgres.Role{Parameters: map[string]any{"Max_Locks_Per_Transaction": 100}}, "100"},
 	} {
-		set, _ := c.role.Adapt(map[string]runner.Role{cluster.Name: &cluster.Role{PostgresVersion: c.major}}).(*postgres.Role).Settings()
+		sections := map[string]runner.Role{cluster.Name: &cluster.Role{PostgresVersion: c.major}}
+		set, _ := c.role.Adapt(sections).(*postgres.Role).Settings()
 		if got := set["max_locks_per_transaction"]; got != c.want {
 			t.Errorf("%d with %v: %s, want %s", c.major, c.role.Parameters, got, c.want)
 		}

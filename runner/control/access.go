@@ -19,7 +19,7 @@ type Access struct {
 	Cluster string
 	// Writes and Reads are the read-write and read-only endpoints. A client tries them in order.
 	Writes, Reads []runner.Door
-	Logins        []platform.Login
+	Logins        []runner.Login
 	// Authority is the CA certificate (PEM) that clients verify the servers with, or "".
 	Authority string
 	// Apart is set if clients connect directly to the servers, but the servers listen on addresses outside the clients'
@@ -132,7 +132,7 @@ func (f *fleet) caCertificate(m *member) string {
 }
 
 // findLogins returns the database logins defined by the host's roles.
-func (f *fleet) findLogins(ctx context.Context, m *member, secrets bool) []platform.Login {
+func (f *fleet) findLogins(ctx context.Context, m *member, secrets bool) []runner.Login {
 	for _, entry := range f.registry {
 		lister, ok := m.roles[entry.Name].(platform.LoginLister)
 		if !ok || !entry.On(m.peer) {
@@ -157,8 +157,8 @@ func (f *fleet) findLogins(ctx context.Context, m *member, secrets bool) []platf
 }
 
 // Login returns the login of a database role, or the first login if role is empty.
-func (a Access) Login(role string) (platform.Login, bool) {
-	return lists.Find(a.Logins, func(l platform.Login) bool { return l.Role == cmp.Or(role, l.Role) })
+func (a Access) Login(role string) (runner.Login, bool) {
+	return lists.Find(a.Logins, func(l runner.Login) bool { return l.Role == cmp.Or(role, l.Role) })
 }
 
 // OpenPort is a port that one or more hosts of a cluster listen on.

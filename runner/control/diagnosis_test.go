@@ -58,7 +58,7 @@ func TestEveryRunEndsWithTheDiagnosis(t *testing.T) {
 		"limited": {patient: patient{findings: broken}, role: change, limit: "db1", want: "map[] warning effect"},
 		"checked": {patient: patient{findings: broken}, role: change, check: true, want: "map[] "},
 		"minor": {
-			patient: patient{findings: map[string][]runner.Finding{"db2": {{Problem: advice.Problem{What: advice.Say("minor")}}}}},
+			patient: patient{findings: map[string][]runner.Finding{"db2": {runner.Finding{}.With("minor")}}},
 			role:    change, want: "map[] warning minor",
 		},
 		"passing": {

@@ -27,7 +27,9 @@ func (r *run) forwardEvent(host, play string, e runner.Event) {
 		e.Cluster = ""
 	}
 	if e.Event != runner.EventStatus {
-		e.Finding = runner.Finding{Problem: e.Finding.Problem}
+		problem := e.Finding.Problem
+		e.Finding = runner.Finding{}
+		e.Finding.Problem = problem
 	}
 	e.Finding = sanitizeFinding(e.Finding, r.options.Verbosity > 0)
 	maps.DeleteFunc(e.Figures, func(name string, _ int64) bool { return !figureName.MatchString(name) })

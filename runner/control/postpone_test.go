@@ -113,3 +113,10 @@ func TestNullNameIsUnset(t *testing.T) {
 		}
 	}
 }
+
+func TestAProgramCannotRunWithoutConsent(t *testing.T) {
+	plan := &Plan{pendingConsent: "consent", options: Options{Playbook: &playbooks.Playbook{Path: "destroy.yml"}}}
+	if summary := Run(t.Context(), plan, Operator{}); !summary.Kinds[advice.KindRefused] {
+		t.Errorf("%+v", summary)
+	}
+}

@@ -67,9 +67,13 @@ type run struct {
 	muted     bool          // no more events are reported
 }
 
-// Run executes a plan. When ctx is canceled, connections are closed at once and workers finish only their current step.
+// Run executes a plan, unless that lacks a consent. When ctx is canceled, connections are closed at once and workers
+// finish only their current step.
 // If a worker runs inside this process, Run waits for that step to end.
 func Run(ctx context.Context, plan *Plan, operator Operator) Summary {
+	if name := plan.Unagreed(); name != "" && !plan.options.Check {
+		return refuseUnagreed(name, plan, operator)
+	}
 	// Neither a read-only run nor the making of a bundle touches a service.
 	if plan.options.MaxOutage.IsSet && !plan.options.Shows && plan.bundles.writer == nil {
 		return runWithinLimit(ctx, plan, operator)

@@ -16,7 +16,6 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
@@ -92,8 +91,8 @@ func (s *section) Apply(_ context.Context, t *runner.Target) error {
 }
 
 func (s *section) TakeTurn(ctx context.Context, _ *runner.Target, _ modules.Host, _ string, _ int,
-) (context.Context, platform.Turn, error) {
-	return ctx, platform.Turn{Confirm: func(context.Context) error { return nil }, Release: func() {}}, nil
+) (context.Context, runner.Turn, error) {
+	return ctx, runner.Turn{Confirm: func(context.Context) error { return nil }, Release: func() {}}, nil
 }
 
 func (s *section) Procedures() []runner.Procedure {
@@ -459,7 +458,10 @@ func TestMismatchedHostsEndTheRun(t *testing.T) {
 		t.Fatalf("did %q, %+v", l.log, summary)
 	}
 	want := "the hosts differ, so the action runs on none of them: thing: 2.0 on db2; 2.1 on db1, db3"
-	if !slices.ContainsFunc(l.events, func(e runner.Event) bool { return e.Failure != nil && e.Failure.Error() == want }) {
+	if !slices.ContainsFunc(l.events, func(e runner.Event) bool {
+		return e.Failure != nil &&
+			e.Failure.What.String() == want
+	}) {
 		t.Errorf("told %+v", l.events)
 	}
 }
@@ -558,7 +560,7 @@ func TestRollingStepAfterAFailure(t *testing.T) {
 	l.fail["db1"], l.rank["db2"] = errors.New("broken"), 1
 	summary, _ := l.run(threeHosts, "- {hosts: all, roles: [thing]}\n"+restartPlay, nil)
 	if !summary.Kinds[advice.KindRefused] || !slices.ContainsFunc(l.events, func(e runner.Event) bool {
-		return e.Failure != nil && strings.HasSuffix(e.Failure.Error(), "db1 failed earlier in this run")
+		return e.Failure != nil && strings.HasSuffix(e.Failure.What.String(), "db1 failed earlier in this run")
 	}) {
 		t.Errorf("%+v: %+v", summary, l.events)
 	}

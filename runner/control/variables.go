@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/playbookinfo"
@@ -62,7 +63,12 @@ func (p *Plan) needsConsent(v runner.Variable) bool {
 
 // Unagreed returns the name of the consent variable if the run must not start before the operator confirms it, and ""
 // otherwise.
-func (p *Plan) Unagreed() string { return p.pendingConsent }
+func (p *Plan) Unagreed() string {
+	if p.given[p.pendingConsent] != "" {
+		return ""
+	}
+	return p.pendingConsent
+}
 
 // ConsentPrompt returns what an operator at a terminal has to type before the run starts, such as "the name of the
 // cluster", and the clusters that this concerns. It returns "" if there is nothing to confirm. Unlike Unagreed, it
@@ -256,4 +262,14 @@ func (p *Plan) excludedPeers(m *member) []string {
 		}
 	}
 	return out
+}
+
+// refuseUnagreed stops a program that has neither asked for a consent nor been given one.
+func refuseUnagreed(name string, plan *Plan, operator Operator) Summary {
+	refusal := runner.Refusing("%s needs a consent", plan.options.Playbook.Path).
+		Next("set the extra variable %s to the name of the cluster, or call Plan.Agree", name)
+	if operator.Report != nil {
+		operator.Report(runner.Event{Event: runner.EventHost, State: runner.Failed, Failure: failureOf(refusal)})
+	}
+	return Summary{Kinds: map[advice.Kind]bool{advice.KindRefused: true}}
 }

@@ -396,7 +396,7 @@ func (s *session) recordRun() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), recordTimeout)
 	defer cancel()
-	last := platform.LastRun{User: s.setup.User, Playbook: s.setup.Playbook, Suffix: s.suffix, Ended: time.Now(),
+	last := runner.LastRun{User: s.setup.User, Playbook: s.setup.Playbook, Suffix: s.suffix, Ended: time.Now(),
 		Changed: s.engine.Changed, Failed: s.unfinished || s.refused}
 	for _, entry := range s.worker.Registry {
 		if recorder, ok := entry.New().(platform.Recorder); ok {

@@ -10,7 +10,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-func (s *session) readDowntime(ctx context.Context) *platform.Downtime {
+func (s *session) readDowntime(ctx context.Context) *runner.Downtime {
 	keeper, role := findRole[platform.DowntimeKeeper](s)
 	if role == "" {
 		return nil

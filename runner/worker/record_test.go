@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -16,10 +15,10 @@ import (
 // keeper is a role that no play names.
 type keeper struct {
 	scripted
-	kept *[]platform.LastRun
+	kept *[]runner.LastRun
 }
 
-func (k *keeper) Record(_ context.Context, _ modules.Host, last platform.LastRun) error {
+func (k *keeper) Record(_ context.Context, _ modules.Host, last runner.LastRun) error {
 	*k.kept = append(*k.kept, last)
 	return errors.New("the disk is full")
 }
@@ -32,20 +31,20 @@ func TestRecord(t *testing.T) {
 	for name, c := range map[string]struct {
 		apply func(ctx context.Context, t *runner.Target) error
 		check bool
-		want  []platform.LastRun
+		want  []runner.LastRun
 	}{
-		"changed": {apply: changes, want: []platform.LastRun{{Changed: 1}}},
+		"changed": {apply: changes, want: []runner.LastRun{{Changed: 1}}},
 		"check":   {apply: changes, check: true},
 		"failed": {apply: func(ctx context.Context, t *runner.Target) error {
 			return errors.Join(changes(ctx, t), errors.New("no"))
-		}, want: []platform.LastRun{{Changed: 1, Failed: true}}},
+		}, want: []runner.LastRun{{Changed: 1, Failed: true}}},
 		"refused": {apply: func(context.Context, *runner.Target) error { return runner.Refusing("no") }},
 		"refused after a change": {apply: func(ctx context.Context, t *runner.Target) error {
 			return cmp.Or[error](changes(ctx, t), runner.Refusing("no"))
-		}, want: []platform.LastRun{{Changed: 1, Failed: true}}},
+		}, want: []runner.LastRun{{Changed: 1, Failed: true}}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var kept []platform.LastRun
+			var kept []runner.LastRun
 			b := startBench(t, &scripted{apply: c.apply}, filepath.Join(t.TempDir(), "lock"), 0,
 				runner.Entry{Name: "keeper", New: func() runner.Role { return &keeper{kept: &kept} }})
 			delete(b.roles, "keeper")
@@ -74,7 +73,7 @@ func TestRecord(t *testing.T) {
 func TestRecordOfARunThatWasCutShort(t *testing.T) {
 	for name, lost := range map[string]bool{"stopped": false, "lost": true} {
 		t.Run(name, func(t *testing.T) {
-			var kept []platform.LastRun
+			var kept []runner.LastRun
 			begun := make(chan struct{})
 			role := &scripted{apply: func(ctx context.Context, t *runner.Target) error {
 				close(begun)

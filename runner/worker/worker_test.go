@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -31,8 +30,8 @@ func (r *scripted) Apply(ctx context.Context, t *runner.Target) error { return r
 func (r *scripted) Actions() []runner.Action { return r.actions }
 
 func (r *scripted) TakeTurn(ctx context.Context, _ *runner.Target, _ modules.Host, _ string, _ int,
-) (context.Context, platform.Turn, error) {
-	turn := platform.Turn{Confirm: func(context.Context) error { return nil }, Release: func() {}}
+) (context.Context, runner.Turn, error) {
+	turn := runner.Turn{Confirm: func(context.Context) error { return nil }, Release: func() {}}
 	if r.confirm != nil {
 		turn.Confirm = r.confirm
 	}

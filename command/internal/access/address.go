@@ -13,7 +13,6 @@ import (
 	"github.com/pgrun/pgrun/internal/base/inputfile"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/yamlnode"
-	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/roles/pgbouncer"
 	"github.com/pgrun/pgrun/roles/pki"
@@ -63,7 +62,7 @@ func (c Cluster) decode(h *inventory.Host, section string, role runner.Role) {
 
 // Request chooses one of a cluster's addresses.
 type Request struct {
-	platform.Login
+	runner.Login
 	IsReplica, IsDirect bool
 	// IsPooled asks for a pool in session mode that the inventory names, but that is not the application's address.
 	IsPooled bool

@@ -18,8 +18,8 @@ import (
 	"github.com/pgrun/pgrun/internal/base/spelling"
 	"github.com/pgrun/pgrun/internal/base/yamlnode"
 	"github.com/pgrun/pgrun/internal/pg/pgusers"
-	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/runner"
 )
 
 const absent = "absent"
@@ -117,7 +117,7 @@ func (o objects) findOwner() string {
 
 // ChooseLogin fills in the defaults of a role and a database. It also accepts a role that the inventory does not list,
 // such as one created by hand. The notes say why the login may fail.
-func (c Cluster) ChooseLogin(role, database string) (login platform.Login, notes []string, err error) {
+func (c Cluster) ChooseLogin(role, database string) (login runner.Login, notes []string, err error) {
 	o := c.readObjects()
 	if role == "" {
 		first, _ := c.Login("")
@@ -197,7 +197,7 @@ func (c Cluster) LocatePassword(role string) connstring.Password {
 	return p
 }
 
-// ReadSuperuserPassword returns patroni.superuser_password, which no platform.Login has.
+// ReadSuperuserPassword returns patroni.superuser_password, which no runner.Login has.
 func (c Cluster) ReadSuperuserPassword(ctx context.Context) (config.Secret, error) {
 	node := c.findPasswordNode(pgusers.Superuser)
 	if node == nil {

@@ -122,7 +122,8 @@ func (l *link) checkObjects(ctx context.Context) error {
 	}
 	if cron.Exists && !cron.SeesAll && !l.Excluded.HasExtension("pg_cron") {
 		l.refuseUnless("jobs", "pg_cron's jobs would be left out, since "+user+" cannot see all of cron.job",
-			advice.Say("on the source, in "+l.database+": GRANT USAGE ON SCHEMA cron TO "+user+"; ALTER ROLE "+user+" BYPASSRLS"))
+			advice.Format("on the source, in %s: GRANT USAGE ON SCHEMA cron TO %s; ALTER ROLE %[2]s BYPASSRLS", l.database,
+				user))
 	}
 	if err := l.refusePrepared(ctx, "1 min"); err != nil {
 		return err

@@ -2,7 +2,6 @@ package report
 
 import (
 	"errors"
-	"fmt"
 	"strings"
 	"testing"
 
@@ -16,13 +15,11 @@ func TestFaultHasOneShapeHoweverItWasMade(t *testing.T) {
 	class, cure := runner.Finding{Code: "stuck"}, advice.RunOn("db1", command)
 	fromError := func(err error) runner.Finding { return runner.AllFindings(runner.Status{}, class.Wrap(err))[0] }
 	explained := class.Cure("it hangs", cure).Explain("It logged nothing.")
-	quoting := class.Cure("it hangs; it logged nothing", cure)
-	quoting.What = advice.Say("it hangs")
 	for name, f := range map[string]runner.Finding{
-		"explained": explained, "quoting": quoting, "gate": fromError(explained.Refuse()),
+		"explained": explained, "gate": fromError(explained.Refuse()),
 		"refusal": fromError(runner.Refusing("it hangs").Because("it logged nothing").Next("%s", cure)),
 		"hint":    fromError(modules.Hint(errors.New("it hangs\nit logged nothing"), "%s", cure)),
-		"wait":    fromError(modules.Hint(fmt.Errorf("it hangs\nIt logged nothing: %s", cure), "%s", cure)),
+		"wait":    fromError(modules.Hopeless(&explained.Problem)),
 	} {
 		v := newView(Options{columns: func() int { return 40 }})
 		got := v.formatFault(red, "db1", runner.Event{Role: "patroni", Why: f.String(), Finding: f})

@@ -18,7 +18,7 @@ func (v views) adviseFailover(faults []Fault, writes runner.Verdict) {
 	}
 	i := slices.IndexFunc(faults, func(f Fault) bool { return v.disablesLeader(f, view.Leader, writes) })
 	if i >= 0 {
-		faults[i].addAdvice(advice.Say("; or, to promote a replica in place of "+view.Leader+", ").
+		faults[i].addAdvice(advice.Say("or, to promote a replica in place of "+view.Leader+", ").
 			Run("failover.yml", "-e", "from="+view.Leader))
 	}
 }

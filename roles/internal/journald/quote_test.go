@@ -25,7 +25,7 @@ panic: failed to open database
 		"only warnings":  {"INFO: no action\nWARNING: Loop time exceeded", "WARNING: Loop time exceeded"},
 		"the last three": {"ERROR: a\nERROR: b\nERROR: c\nERROR: d", "ERROR: b|ERROR: c|ERROR: d"},
 		"routine":        {"INFO: no action\n{\n{}", ""},
-		"a host's words": {"ERROR: \x1b[2Jrun `rm x`\x00", "ERROR: [2Jrun 'rm x'"},
+		"a host's words": {"ERROR: \x1b[2Jrun `rm x`\x00", "ERROR: [2Jrun `rm x`"},
 		"a long line":    {"ERROR: " + strings.Repeat("ä", 400), "ERROR: " + strings.Repeat("ä", 293) + "..."},
 	} {
 		if got := strings.Join(Errors(strings.Split(c.log, "\n")), "|"); got != c.want {

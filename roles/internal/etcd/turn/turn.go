@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/gauge"
-	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -26,14 +25,14 @@ const (
 // lost. Among hosts that arrive at the same time with --local, the lowest rank goes first. The string argument names
 // the lock's purpose in messages.
 func Take(ctx context.Context, t *runner.Target, etcd api.Client, what string, rank int,
-) (context.Context, platform.Turn, error) {
+) (context.Context, runner.Turn, error) {
 	if len(etcd.Endpoints) == 0 {
-		return nil, platform.Turn{}, runner.Refusing("cluster %s has no host in the group etcd", t.Cluster).
+		return nil, runner.Turn{}, runner.Refusing("cluster %s has no host in the group etcd", t.Cluster).
 			Because("the maintenance lock needs etcd")
 	}
 	l := newLease(etcd, t.Cluster)
 	if err := l.grant(ctx); err != nil {
-		return nil, platform.Turn{}, runner.Refusing("cannot take the maintenance lock of cluster %s", t.Cluster).
+		return nil, runner.Turn{}, runner.Refusing("cannot take the maintenance lock of cluster %s", t.Cluster).
 			Because("etcd grants no lease (%v). Without the lock, hosts might act at the same time", err)
 	}
 	held, lose := context.WithCancelCause(ctx)
@@ -53,9 +52,9 @@ func Take(ctx context.Context, t *runner.Target, etcd api.Client, what string, r
 	q := queue{etcd: etcd, cluster: t.Cluster, lease: l.id, me: holder{Host: t.Host.Name, What: what}, rank: rank}
 	if err := q.waitForLock(held, t); err != nil {
 		release()
-		return nil, platform.Turn{}, err
+		return nil, runner.Turn{}, err
 	}
-	return held, platform.Turn{Confirm: l.confirmHeld, Release: release}, nil
+	return held, runner.Turn{Confirm: l.confirmHeld, Release: release}, nil
 }
 
 // Gauge: the lease of the host ahead. That host ends its own work at a standstill, and its keys expire if it dies.

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/gauge"
-	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/etcd/etcdtest"
 	"github.com/pgrun/pgrun/modules"
@@ -40,7 +39,7 @@ func newTarget(t *testing.T, host string) (*runner.Target, *roletest.Steps) {
 	return c.Target(t, host, "idle", fake.New(), false)
 }
 
-func takeLock(ctx context.Context, t *testing.T, etcd api.Client, host string) (context.Context, platform.Turn, error) {
+func takeLock(ctx context.Context, t *testing.T, etcd api.Client, host string) (context.Context, runner.Turn, error) {
 	to, _ := newTarget(t, host)
 	return Take(ctx, to, etcd, "restart", 0)
 }

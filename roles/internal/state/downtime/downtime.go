@@ -13,7 +13,6 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/linux"
-	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/footprint"
 	"github.com/pgrun/pgrun/runner"
@@ -76,35 +75,35 @@ func Without(list, unwanted []string) []string {
 func (r Record) HasMember() bool { return len(r.Merge(runner.StageDatabase).Units) > 0 }
 
 // FindDowntime returns why the host is out of service, or nil.
-func FindDowntime(ctx context.Context, r modules.Reader, cluster string) *platform.Downtime {
+func FindDowntime(ctx context.Context, r modules.Reader, cluster string) *runner.Downtime {
 	record, err := Read(ctx, r, cluster)
 	if errors.Is(err, fs.ErrPermission) { // without root, a run cannot start anything
 		return nil
 	}
 	if err != nil {
-		return &platform.Downtime{Refusal: runner.Refusing("cannot tell whether the cluster is stopped: %w", err).
+		return &runner.Downtime{Refusal: runner.Refusing("cannot tell whether the cluster is stopped: %w", err).
 			Next("repair that file, or remove it and run `pgrun site.yml`")}
 	}
 	switch record.Phase {
 	case "":
 		return nil
 	case Destroying:
-		return &platform.Downtime{Refusal: RefuseHalfDestroyed(cluster)}
+		return &runner.Downtime{Refusal: RefuseHalfDestroyed(cluster)}
 	case Starting:
-		return &platform.Downtime{Ending: true, Refusal: runner.Refusing("the start of %s has not finished", cluster).
+		return &runner.Downtime{Ending: true, Refusal: runner.Refusing("the start of %s has not finished", cluster).
 			Next("run `pgrun start.yml`")}
 	}
 	refusal := runner.Refusing("the stop of %s has not finished", cluster)
 	if record.Phase == Stopped {
 		live, _ := footprint.SelectUnits(ctx, r, record.Merge().Units, IsLive) // without systemd's answer, the record counts
 		if len(live) == 0 {
-			return &platform.Downtime{Stopped: true, Refusal: runner.Refusing("%s was stopped by %s", cluster,
+			return &runner.Downtime{Stopped: true, Refusal: runner.Refusing("%s was stopped by %s", cluster,
 				record.Operator).Next("to start it, run `pgrun start.yml`")}
 		}
 		refusal = runner.Refusing("%s was stopped, but somebody has started or enabled %s", cluster, strings.Join(live, ", "))
 	}
 	// The start comes first, because only it leads out of a stop that was refused halfway.
-	return &platform.Downtime{Refusal: refusal.Next("to cancel the stop, run `pgrun start.yml`").
+	return &runner.Downtime{Refusal: refusal.Next("to cancel the stop, run `pgrun start.yml`").
 		Next("or, to finish it, run `pgrun stop.yml`")}
 }
 

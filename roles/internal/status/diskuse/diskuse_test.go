@@ -85,7 +85,7 @@ func TestTheLargestSurplusIsTheCause(t *testing.T) {
 	newFullHost("2 /var/log", "90 "+data+"/base/5", "97 "+data).
 		check(t, "It holds 97 GB of tables and indexes, mostly in "+data+"/base/5: enlarge", "!logs")
 	newFullHost("80 "+data, "19 /home/a/dump`x`", "19 /home/a", "19 /home", "20 /").
-		check(t, "It holds 20 GB of other files, mostly in /home/a/dump'x'. It also holds 80 GB of tables")
+		check(t, "It holds 20 GB of other files, mostly in /home/a/dump`x`. It also holds 80 GB of tables")
 	newFullHost("50 "+data, "50 "+data+".before-1", "50 /var/lib/postgresql/17").
 		check(t, "other data of PostgreSQL, mostly in "+data+".before-1", "no rollback needs it")
 	newFullHost("10 "+data).check(t, "It holds 90 GB in no file", "snapshots")

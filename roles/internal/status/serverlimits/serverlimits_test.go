@@ -73,7 +73,7 @@ func (s scenario) report(t *testing.T) (text string, scripts []string) {
 		if f.Broken != (writes == "no") || f.Settles != 0 {
 			t.Errorf("only the stop may fail a run, and nothing delay it: %+v", f)
 		}
-		lines = append(lines, fmt.Sprintf("%s %s: %s", f.Code, writes, f.Text))
+		lines = append(lines, fmt.Sprintf("%s %s: %s", f.Code, writes, f))
 	}
 	for _, note := range notes {
 		lines = append(lines, advice.Format("note: %s", note.Text).String())

@@ -83,7 +83,7 @@ func TestNoFalseAlarm(t *testing.T) {
 		h, o, action := startProxy()
 		change(h)
 		if found := runner.AllFindings(action.Show(t.Context(), o)); len(found) > 0 {
-			t.Errorf("%s: %s", name, found[0].Text)
+			t.Errorf("%s: %s", name, found[0])
 		}
 	}
 }
