@@ -118,7 +118,7 @@ type Action struct {
 	// Show replaces Do in a read-only action. Anything that Show cannot read, and any error it returns, becomes a fault in
 	// the status. Show gets no secrets, because the user may not have access to them.
 	Show func(ctx context.Context, o *Observer) (Status, error)
-	// IsQuery is set by Answering. Other hosts may ask for such an action, and no playbook runs it.
+	// IsQuery is set by Answering. Other hosts may ask for the Show of such an action.
 	IsQuery bool
 	// SameVersion marks a status whose FactVersion must be equal on all hosts of a cluster, because different versions are
 	// incompatible. With Alike, it marks the values as installed versions, so that the refusal advises an upgrade.

@@ -1,8 +1,14 @@
 package platform
 
 import (
+	"context"
 	"errors"
 	"time"
+
+	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/queries"
+	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/consult"
 )
 
 // EndsForAll is the hint shown when a Unanimous action refuses in the middle of site.yml.
@@ -28,7 +34,7 @@ const (
 	// on the hosts that an unfinished run has worked on.
 	ActionRebooted = "rebooted"
 	// ActionIdle refuses while work is running that the reboot of any host of the cluster could break, such as a backup.
-	ActionIdle = "idle"
+	ActionIdle = string(queries.Idle)
 	// ActionAwaitIdle waits for that work.
 	ActionAwaitIdle = "await-idle"
 	// ActionStartable checks whether a role's services would start. The worker adds the findings of its Show to the role's
@@ -64,3 +70,17 @@ var ErrNoRelay = errors.New("this run cannot relay files between hosts")
 
 // MostRelayed is the maximum size in bytes of a file passed to Target.Offer.
 const MostRelayed = 4 << 20
+
+// Objecting returns the action that answers a query with a gate's refusal. Any other error leaves the answer unknown.
+// In a playbook the action is that gate.
+func Objecting(q consult.Query[*advice.Problem], gate func(context.Context, *runner.Observer) error) runner.Action {
+	action := runner.Answering(q, func(ctx context.Context, o *runner.Observer) (*advice.Problem, error) {
+		err := gate(ctx, o)
+		if runner.IsRefused(err) {
+			return advice.From(err), nil
+		}
+		return nil, err
+	})
+	action.Do = func(ctx context.Context, t *runner.Target) error { return gate(ctx, t.Observer) }
+	return action
+}

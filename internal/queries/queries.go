@@ -4,7 +4,6 @@ package queries
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
@@ -39,7 +38,7 @@ const (
 	// Fitness asks a member to object if its status denies a failover to it.
 	Fitness consult.Query[*advice.Problem] = "can-take-over"
 	// Idle asks a host to object while it does work that a reboot of any host could break.
-	Idle consult.Query[*advice.Problem] = "is-idle"
+	Idle consult.Query[*advice.Problem] = "idle"
 
 	// BackupGauge asks how far a running backup is. A wait may ask this, and Progress, for as long as the work moves.
 	BackupGauge consult.Query[gauge.Reading] = "backup-progress"
@@ -86,17 +85,6 @@ type Repository struct {
 type Lockout struct {
 	Role string // whichever member is the leader
 	Rule string // if this one is
-}
-
-// Object turns a gate into the answer to a query for objections. Any other error than a refusal leaves that unknown.
-func Object[O any](gate func(context.Context, O) error) func(context.Context, O) (*advice.Problem, error) {
-	return func(ctx context.Context, observer O) (*advice.Problem, error) {
-		err := gate(ctx, observer)
-		if errors.Is(err, advice.KindRefused) {
-			return advice.From(err), nil
-		}
-		return nil, err
-	}
 }
 
 // ReadBackupGauge returns how far a running backup is, if a host reports one.

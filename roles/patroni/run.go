@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/internal/logs/history"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/status/audit"
 	"github.com/pgrun/pgrun/internal/status/details"
@@ -88,7 +89,7 @@ func (r *run) listActions() []runner.Action {
 		{Name: "ready", Do: seam.InOrder(refuseOtherMajor, work.Ready)},
 		{Name: "healthy", Do: work.AwaitHealthy},
 		{Name: "rotatable", Do: work.CheckRotatable},
-		runner.Answering(queries.Fitness, queries.Object(refuseUnfit)),
+		platform.Objecting(queries.Fitness, refuseUnfit),
 		runner.Answering(queries.Limits, showLimits),
 		runner.Answering(queries.Holders, sessions.ShowHolders),
 		runner.Answering(queries.Lockouts, memberlogin.ShowLockouts),

@@ -48,11 +48,12 @@ func (r *Role) Actions() []runner.Action {
 		}
 		actions[i].Wanted = wanted
 	}
+	idle := platform.Objecting(queries.Idle, refuseDuringBackup).Where(r.takesBackups)
+	idle.Do = r.refuseRebootDuringBackup
 	actions = append(actions, backupstatus.StartableAction(r.serviceSpec, r.Wanted))
 	return append(append(actions, service.Reload(r.serviceSpec),
 		runner.Action{Name: "check", Wanted: r.Wanted, Unanimous: true, Do: r.runPreflight},
-		runner.Action{Name: platform.ActionIdle, Wanted: r.takesBackups, Do: r.refuseRebootDuringBackup},
-		runner.Answering(queries.Idle, queries.Object(refuseDuringBackup)).Where(r.takesBackups),
+		idle,
 		runner.Action{Name: platform.ActionAwaitIdle, Wanted: r.takesBackups, Do: r.awaitBackup},
 		runner.Action{Name: "archivable", Wanted: r.backsUpToOneOfSeveral, Unanimous: true, Do: r.checkArchivable},
 		runner.Action{Name: "archive", Wanted: r.Wanted, Alike: installedVersion, SameVersion: true,

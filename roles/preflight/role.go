@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/fault"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/status/details"
 	"github.com/pgrun/pgrun/modules"
@@ -112,7 +113,7 @@ func (r *Role) Actions() []runner.Action {
 		{Name: "upgradable", Do: r.prepareUpgrade},
 		{Name: "status", Show: r.statusWithTimer},
 		{Name: details.Action, Show: describeDisks},
-		runner.Answering(queries.Fitness, queries.Object(r.refuseUnfit)).
+		platform.Objecting(queries.Fitness, r.refuseUnfit).
 			Where(func(v *runner.View) bool { return v.Host.In("postgres") }),
 	}, noteMachine)
 }

@@ -17,9 +17,6 @@ func Catalog(registry runner.Registry) playbooks.Catalog {
 		role := playbooks.CatalogRole{Name: entry.Name, Group: entry.Group}
 		if actor, ok := entry.Extended(entry.New()).(runner.Actor); ok {
 			for _, a := range actor.Actions() {
-				if a.IsQuery {
-					continue
-				}
 				known := playbooks.CatalogAction{Name: a.Name, OneByOne: a.OneByOne}
 				for _, p := range a.Takes {
 					known.Takes = append(known.Takes, p.Name)

@@ -64,7 +64,7 @@ func (r *run) consultHosts(hosts []string, action string) (answers []*rawAnswer)
 			}
 			answer := &rawAnswer{Host: host}
 			answers = append(answers, answer)
-			asks = append(asks, func() { r.consultHost(wire.Action{Role: entry.Name, Name: action}, answer) })
+			asks = append(asks, func() { r.consultHost(wire.Action{Role: entry.Name, Name: action, IsQuery: true}, answer) })
 		}
 	}
 	r.assistants.mu.Unlock()

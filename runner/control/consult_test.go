@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/consult"
@@ -31,6 +33,7 @@ func (*consulted) Actions() []runner.Action {
 		runner.Answering("failing", func(context.Context, *runner.Observer) (queries.ByName, error) {
 			return nil, errors.New("it is busy")
 		}),
+		platform.Objecting(queries.Idle, func(context.Context, *runner.Observer) error { return runner.Refusing("no") }),
 		{Name: "private", Show: runner.Answering("private", say("leaked by ")).Show},
 	}
 }
@@ -108,5 +111,14 @@ func TestNoSelectionDropsTheHoldingOfClients(t *testing.T) {
 		if got := strings.Join(l.log, ", "); got != "lb1 hold, lb2 hold, db1 hands over, lb1 release, lb2 release" {
 			t.Errorf("%s: %s", name, got)
 		}
+	}
+}
+
+func TestAnObjectionRefusesInAPlaybook(t *testing.T) {
+	l := newLab(t)
+	l.more = runner.Registry{{Name: "consulted", Group: "poolers", New: func() runner.Role { return &consulted{} }}}
+	summary, problems := l.run(pooled, "- {hosts: poolers, roles: [{role: consulted, action: idle}]}\n", nil)
+	if !summary.Kinds[advice.KindRefused] {
+		t.Errorf("%+v %s", summary, problems)
 	}
 }

@@ -178,7 +178,7 @@ func (s *session) runAction(ctx context.Context, a wire.Action) wire.Done {
 		if err != nil {
 			return err
 		}
-		if action.Show != nil {
+		if action.Show != nil && (action.Do == nil || a.IsQuery) {
 			return s.reportStatus(ctx, a, action, target.Observer)
 		}
 		if s.setup.Shows {

@@ -147,6 +147,8 @@ type Action struct {
 	Role string `json:"role"`
 	Name string `json:"name"`
 	Rank int    `json:"rank,omitempty"` // in Request.Turn: the rank that the survey returned
+	// IsQuery asks for the action's Show, although it may have a Do.
+	IsQuery bool `json:"query,omitempty"`
 	// Next is set when another host has just run its rolling step. The cluster may need a moment to settle.
 	Next bool `json:"next,omitempty"`
 	// After is set when a host of the cluster ran a rolling step earlier in the run. Steps for other services count too,

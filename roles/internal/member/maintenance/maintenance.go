@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/internal/base/spelling"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
 	"github.com/pgrun/pgrun/internal/pg/pgusers"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/queries"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
@@ -49,7 +50,7 @@ func (w Work) Actions() []runner.Action {
 	return []runner.Action{
 		runner.Answering(queries.Peers, outage.ShowPeers),
 		runner.Answering(queries.Files, showNeededFiles),
-		runner.Answering(queries.NoPrimary, queries.Object(refuseRunningPrimary)),
+		platform.Objecting(queries.NoPrimary, refuseRunningPrimary),
 		{Name: "download", Due: downloadDue, Alike: availableVersions, Do: downloadPackages},
 		{
 			Name: "restart", OneByOne: true, Restarts: true, Due: w.restartDue, Rank: restartRank,
