@@ -61,7 +61,12 @@ func (r *Role) applyClock(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	if unit.LoadState != "not-found" { // timesyncd and chrony conflict with each other
+	version, err := apt.InstalledVersion(ctx, t, "systemd-timesyncd")
+	if err != nil {
+		return err
+	}
+	// timesyncd and chrony conflict with each other. A mask may have outlived the package.
+	if unit.LoadState != "not-found" && (unit.LoadState != "masked" || version != "") {
 		text := "[Time]\nNTP=" + strings.Join(r.TimeServers, " ") + "\n"
 		return runTimeDaemon(ctx, t, timesyncd, map[string]string{timesyncdFile: text})
 	}

@@ -84,3 +84,12 @@ func TestOtherClocksAreLeft(t *testing.T) {
 		t.Errorf("%v\n%s", err, steps)
 	}
 }
+
+func TestAMaskWithoutItsPackageIsNoTimesyncd(t *testing.T) {
+	h := newMachine()
+	h.Offer(fake.Package{Name: "chrony", Version: "4.6", Units: []string{"chrony"}})
+	h.SetUnit(modules.Unit{Name: "systemd-timesyncd", LoadState: "masked", UnitFileState: "masked"})
+	if steps, err := newInventory(servers).Apply(t, "db1", Name, h, false); err != nil || h.Content(chronySources) == "" {
+		t.Errorf("%v\n%s", err, steps)
+	}
+}

@@ -33,7 +33,12 @@ func TestHugePages(t *testing.T) {
 		{name: "small host", memory: 4 << 30},
 		{name: "container", memory: 16 << 30, container: true},
 		{name: "switched off", memory: 16 << 30, section: "parameters: {huge_pages: false}"},
-		{name: "measured by somebody", memory: 16 << 30, section: "parameters: {shared_buffers: 6GB}"},
+		{name: "sold as 8 GiB", memory: 7700 << 20, section: "parameters: {shared_buffers: 2GB}", file: true,
+			reserved: true, pages: "1097"},
+		{name: "written in blocks", memory: 16 << 30, section: "parameters: {shared_buffers: 524288}", file: true,
+			reserved: true},
+		{name: "sized by the operator", memory: 16 << 30, section: "parameters: {shared_buffers: 4GB}",
+			kernel: "HugePages_Total: 2500\n"},
 	} {
 		pages := cmp.Or(c.pages, "2152")
 		h, cluster := bareHost(), oneHostCluster(c.section)
@@ -101,7 +106,7 @@ func TestHugePagesAreReleased(t *testing.T) {
 	h.Say("1B-blocks\n100000000000\n", "df")
 	h.Put("/proc/sys/vm/nr_hugepages", "0\n")
 	h.Say("", "sysctl")
-	const measured = "parameters: {shared_buffers: 6GB}"
+	const measured = "parameters: {huge_pages: false}"
 	for _, c := range []struct {
 		section, live string
 		back          bool

@@ -61,7 +61,7 @@ type Role struct {
 	//
 	// Unless they are given, these settings are derived from the size of each host: shared_buffers (a quarter of the
 	// memory, at most 16 GB), effective_cache_size, work_mem, maintenance_work_mem, autovacuum_max_workers and
-	// max_parallel_workers. Hosts with a MemTotal of 8 GiB or more get huge pages for shared_buffers. These are derived
+	// max_parallel_workers. Hosts with a MemTotal of 7 GiB or more get huge pages for shared_buffers. These are derived
 	// from the size of the WAL's disk: max_wal_size (5 %, at most 64 GB), min_wal_size (an eighth of that) and
 	// max_slot_wal_keep_size (10 %, or 40 % of a disk of 100 GB or more that holds only wal_dir; at most 1 TB).
 	// A replica that is down for a long time thus loses its slot before the disk is full.
@@ -76,8 +76,8 @@ type Role struct {
 	// neither has a cluster that a release before 0.6.0 has built.
 	//
 	// Once PostgreSQL is running, it reports how many huge pages it needs. If that is more than are reserved, the next run
-	// corrects the number, which takes effect at the next boot. If shared_buffers is given, pgrun reserves none: set
-	// vm.nr_hugepages in os.sysctl.
+	// corrects the number, which takes effect at the next boot. If shared_buffers is given and the kernel already
+	// has huge pages from another source, such as vm.nr_hugepages in os.sysctl, pgrun leaves them alone.
 	//
 	// A setting that may hold a secret, such as a command or an application's own, is kept out of etcd: each member has
 	// it in its own configuration.

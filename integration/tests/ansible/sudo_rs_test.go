@@ -25,7 +25,7 @@ for tool in /usr/lib/cargo/bin/coreutils/*; do
 done
 sudo --version 2>&1 | grep sudo-rs; readlink /usr/bin/stat | grep cargo`
 
-const oneHost = `all:
+const twoHosts = `all:
   vars:
     cluster: {name: single}
     pki: {ca_certificate: !file ca.crt, ca_key: !file secrets/ca.key}
@@ -36,19 +36,23 @@ const oneHost = `all:
       restapi_password: !file secrets/restapi
   hosts:
     db1: {ansible_host: 10.0.0.11}
+    db2: {ansible_host: 10.0.0.12}
   children:
     etcd: {hosts: {db1: {}}}
-    postgres: {hosts: {db1: {}}}
+    postgres: {hosts: {db1: {}, db2: {}}}
 `
 
 func TestSudoRSAndRustCoreutils(t *testing.T) {
 	t.Parallel()
-	c := harness.StartLab(t, lab.Config{Name: "sudo-rs", Hosts: []string{"db1"}})
-	output, err := c.Hosts[0].Feed(t.Context(), strings.NewReader("admin:"+loginPassword+"\n"), "sh", "-c", useRustTools)
-	if err != nil {
-		t.Fatalf("%v: %s", err, output)
+	c := harness.StartLab(t, lab.Config{Name: "sudo-rs", Release: "forky", Hosts: []string{"db1", "db2"}})
+	for _, host := range c.Hosts {
+		output, err := host.Feed(t.Context(), strings.NewReader("admin:"+loginPassword+"\n"), "sh", "-c", useRustTools)
+		if err != nil {
+			t.Fatalf("%v: %s", err, output)
+		}
 	}
-	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), oneHost))
+	t.Log("measured:", harness.Exec(t, c.Hosts[0], "dpkg-query", "--show", "sudo-rs", "rust-coreutils"))
+	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), twoHosts))
 	right, wrong := filepath.Join(c.Dir, "right"), filepath.Join(c.Dir, "wrong")
 	harness.WriteFile(t, right, loginPassword+"\n")
 	harness.WriteFile(t, wrong, "not this one\n")
@@ -56,6 +60,20 @@ func TestSudoRSAndRustCoreutils(t *testing.T) {
 	c.Site(t).Want(t, 2).WantOutput(t, "add -K")
 	c.Site(t, "--become-password-file", wrong).Want(t, 2).WantOutput(t, "incorrect password")
 	c.Site(t, "--become-password-file", right).Want(t, 0)
-	c.Site(t, "--become-password-file", right).WantUnchanged(t, 1)
+	c.Site(t, "--become-password-file", right).WantUnchanged(t, 2)
+
+	// Only a further group lets postgres read this key, which the test of uutils does not see.
+	for _, host := range c.Hosts {
+		harness.Exec(t, host, "sh", "-c", "install -o root -g ssl-cert -m 0640 /etc/ssl/pgrun/postgres.key /etc/ssl/own.key")
+	}
+	c.RewriteInventory(t, "    patroni:\n", "    postgres: {parameters: {ssl: on, ssl_cert_file: "+
+		"/etc/ssl/pgrun/postgres.crt, "+
+		"ssl_key_file: /etc/ssl/own.key}}\n    patroni:\n")
+	c.Site(t, "--become-password-file", right).Want(t, 0)
+	former := c.Leader(t)
+	harness.Run(t, "switchover.yml", "-i", c.Inventory(), "--become-password-file", right).Want(t, 0)
+	if c.Leader(t) == former {
+		t.Errorf("%s is still the leader", former.Name)
+	}
 	harness.Run(t, "status", "-i", c.Inventory(), "--become-password-file", right).Want(t, 0)
 }

@@ -67,6 +67,9 @@ func allowedCommands() map[string]commandRule {
 		"postgres":                     postgresRead,
 		"prometheus-postgres-exporter": allowOnlyArg("--help"),
 		"psql":                         psqlRead,
+		"sh": func(_ modules.Command, args []string) bool {
+			return len(args) == 5 && slices.Equal(args, TestFile(args[3], args[4])[1:])
+		},
 		"sshd": func(_ modules.Command, args []string) bool {
 			return len(args) > 0 && (args[0] == "-T" || args[0] == "-G")
 		},
@@ -78,7 +81,6 @@ func allowedCommands() map[string]commandRule {
 		"amtool":   allowWithPath("check-config"),
 		"corosync": allowWithPath("-t", "-c"),
 		"promtool": allowWithPath("check", "config"),
-		"test":     allowAll,
 		"unshare":  allowWithPath("--pid", "--fork", "/usr/sbin/keepalived", "--config-test", "--use-file"),
 		// checks whether an archive is empty
 		"vacant": func(_ modules.Command, args []string) bool { return len(args) == 0 },
@@ -176,3 +178,10 @@ func postgresRead(_ modules.Command, args []string) bool {
 }
 
 func psqlRead(c modules.Command, args []string) bool { return c.IsScript() || consoleRead(args) }
+
+// TestFile returns the command `test FLAG PATH`, with the shell's builtin. That asks the kernel, while the test of
+// uutils
+// ignores a user's further groups and ACLs.
+func TestFile(flag, path string) []string {
+	return []string{"sh", "-c", `test "$1" "$2"`, "sh", flag, path}
+}

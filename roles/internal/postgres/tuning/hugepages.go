@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/host/procfs"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/resize"
@@ -19,6 +20,8 @@ import (
 const (
 	hugePagesFile = "/etc/sysctl.d/60-pgrun-huge-pages.conf"
 	hugePagesLive = "/proc/sys/vm/nr_hugepages"
+	// minHugeMemory includes the machines that are sold with 8 GiB, of which the kernel reports less.
+	minHugeMemory = 7 * gigabyte
 )
 
 // ReserveHugePages reserves huge pages for shared_buffers, which saves a few MB of page tables per connection.
@@ -33,9 +36,16 @@ func (p Parameters) ReserveHugePages(ctx context.Context, t *runner.Target, serv
 }
 
 func (p Parameters) sizeHugePages(ctx context.Context, t *runner.Target, server Server) error {
-	_, size, err := kernelPages(ctx, t)
+	count, size, err := kernelPages(ctx, t)
 	if err != nil {
 		return err
+	}
+	own, err := modules.Lookup(ctx, t, hugePagesFile)
+	if err != nil {
+		return err
+	}
+	if own == nil && count > 0 && p.explicitValues()["shared_buffers"] != "" {
+		return nil // the operator has sized both
 	}
 	pid, err := modules.Lookup(ctx, t, server.Data+"/postmaster.pid")
 	if err != nil {
@@ -169,18 +179,15 @@ func (p Parameters) neededPages(ctx context.Context, t *runner.Target, server Se
 // wal_buffers and extensions.
 func (p Parameters) estimatedPages(memory, size int64) int64 {
 	set, _ := p.Settings()
-	if memory < 8*gigabyte || set["huge_pages"] == "off" {
+	buffers := parseBuffers(cmp.Or(p.explicitValues()["shared_buffers"],
+		p.Local(Machine{Memory: memory})["shared_buffers"]))
+	if memory < minHugeMemory || set["huge_pages"] == "off" || buffers == 0 {
 		return 0
-	}
-	local := p.Local(Machine{Memory: memory})["shared_buffers"]
-	megabytes, err := strconv.ParseInt(strings.TrimSuffix(local, "MB"), 10, 64)
-	if err != nil {
-		return 0 // the section sets shared_buffers, so the operator also sizes the huge pages
 	}
 	// This is slightly more than `postgres -C shared_memory_size` reports. That command needs a data directory, which does
 	// not exist before bootstrap. Half of the 52 kB per connection is for asynchronous I/O in PostgreSQL 18.
 	locks, _ := strconv.ParseInt(set["max_locks_per_transaction"], 10, 64)
-	bytes := megabytes*megabyte*103/100 + 64*megabyte + int64(p.MaxConnections())*(52<<10+max(locks, 64)*420)
+	bytes := buffers*103/100 + 64*megabyte + int64(p.MaxConnections())*(52<<10+max(locks, 64)*420)
 	if bytes > memory/2 {
 		return 0
 	}
@@ -228,4 +235,17 @@ func kernelPages(ctx context.Context, r modules.Reader) (count, size int64, err 
 	}
 	info := procfs.ParseMeminfo(text)
 	return info["HugePages_Total:"], cmp.Or(info["Hugepagesize:"]<<10, 2*megabyte), nil
+}
+
+var memoryValue = regexp.MustCompile(`^([\d.]+)\s*(B|kB|MB|GB|TB)?$`)
+
+// parseBuffers returns the bytes of a value of shared_buffers, or 0.
+func parseBuffers(value string) int64 {
+	found := memoryValue.FindStringSubmatch(strings.TrimSpace(value))
+	if found == nil {
+		return 0
+	}
+	number, _ := strconv.ParseFloat(found[1], 64) // PostgreSQL checks the value
+	units := map[string]float64{"": 8 << 10, "B": 1, "kB": 1 << 10, "MB": 1 << 20, "GB": 1 << 30, "TB": 1 << 40}
+	return int64(number * units[found[2]])
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/host/readonly"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/modules/quote"
@@ -76,7 +77,7 @@ func (p *Probe) whyDenied(ctx context.Context, name string, access fs.FileMode) 
 		flag, verb = "-w", "write to"
 	}
 	// An ACL or a further group may grant what the mode does not.
-	_, err := p.Query(ctx, modules.Command{Argv: []string{"test", flag, name}, User: p.user})
+	_, err := p.Query(ctx, modules.Command{Argv: readonly.TestFile(flag, name), User: p.user})
 	if !errors.As(err, new(*modules.ExitError)) {
 		return ""
 	}

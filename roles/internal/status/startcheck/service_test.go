@@ -25,7 +25,7 @@ func startProxy() (*fake.Host, *runner.Observer, runner.Action) {
 	h.Put("/usr/bin/proxy", "", modules.Root(0o755))
 	h.Put(configPath, configText)
 	h.Put(dropInDir+"pgrun.conf", "")
-	h.Fail(1, "", "test")
+	h.Fail(1, "", "sh")
 	h.Fail(1, "[NOTICE] (1) : version\n[ALERT]    (1) : config : bad https://secret\n password secret", "haproxy")
 	setUnit(h, "active", "enabled")
 	s := Service{
@@ -77,7 +77,7 @@ func TestNoFalseAlarm(t *testing.T) {
 		"optional program":   func(h *fake.Host) { h.Put(dropInDir+"own.conf", "ExecStartPre=-/opt/x\n") },
 		"access by an ACL": func(h *fake.Host) {
 			h.PutDir("/etc/proxy", modules.Root(0o750))
-			h.Say("", "test")
+			h.Say("", "sh")
 		},
 	} {
 		h, o, action := startProxy()

@@ -38,7 +38,7 @@ func newMember() *fake.Host {
 	putData(h, "global/pg_control", "")
 	putData(h, mainFile, includeBase)
 	putData(h, baseFile, "")
-	h.Fail(1, "", "test")
+	h.Fail(1, "", "sh")
 	return h
 }
 
