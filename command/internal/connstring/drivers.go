@@ -6,8 +6,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf16"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // Driver is a driver or a framework.
@@ -91,37 +94,79 @@ func formatDjango(t Target) string {
 // formatRails uses no URL, since Ruby's parser takes only one host.
 func formatRails(t Target) string {
 	host, port := t.splitHosts()
-	return fmt.Sprintf("production: {\n  adapter: postgresql, database: %q, username: %q, host: %q, port: %q,\n  %s%s}",
+	settings := fmt.Sprintf("adapter: postgresql, database: %q, username: %q, host: %q, port: %q,\n  %s%s",
 		t.Database, t.Role, host, port, formatOptions(t.libpqOptions(), "%s: %s", ", ", strconv.Quote),
 		t.ifPooled(", prepared_statements: false"))
+	// Rails evaluates the file as an ERB template first.
+	return "production: {\n  " + strings.ReplaceAll(settings, "<%", `\x3c%`) + "}"
 }
 
 // formatNode repeats the host for TLS: given an IP address, node-postgres would verify the name localhost.
 func formatNode(t Target) string {
 	h := t.Hosts[0]
 	return fmt.Sprintf(`const pool = new pg.Pool({
-  host: %q, port: %d, database: %q, user: %q, connectionTimeoutMillis: 60000,%s
-}).on("error", console.error);`, h.Name, h.Port, t.Database, t.Role,
-		t.ifTLS(fmt.Sprintf("\n  ssl: {host: %q, ca: fs.readFileSync(%q)},", h.Name, t.CAFile)))
+  host: %q, port: %d, database: %s, user: %s, connectionTimeoutMillis: 60000,%s
+}).on("error", console.error);`, h.Name, h.Port, quoteJavaScript(t.Database), quoteJavaScript(t.Role),
+		t.ifTLS(fmt.Sprintf("\n  ssl: {host: %q, ca: fs.readFileSync(%s)},", h.Name, quoteJavaScript(t.CAFile))))
+}
+
+// quoteJavaScript uses none of Go's escapes \a and \U, which JavaScript reads as letters.
+func quoteJavaScript(value string) string {
+	var quoted strings.Builder
+	for _, c := range value {
+		if c != '"' && c != '\\' && unicode.IsPrint(c) {
+			quoted.WriteRune(c)
+			continue
+		}
+		for _, unit := range utf16.AppendRune(nil, c) {
+			fmt.Fprintf(&quoted, `\u%04x`, unit)
+		}
+	}
+	return `"` + quoted.String() + `"`
 }
 
 // formatPDO passes the timeout as an attribute, with which PDO overrides connect_timeout.
 func formatPDO(t Target) string {
+	var variables string
+	// PDO replaces each semicolon by a space, even in quotes, and takes these two words for a login wherever they are.
+	// libpq reads such a value from the environment instead.
+	divert := func(variable, value string) string {
+		if !strings.Contains(value, ";") && !strings.Contains(value, "user=") && !strings.Contains(value, "password=") {
+			return value
+		}
+		variables += "putenv(" + quotePHP(variable+"="+value) + ");\n"
+		return ""
+	}
 	host, port := t.splitHosts()
-	options := []option{{"host", host}, {"port", port}, {"dbname", t.Database}, {"target_session_attrs", t.SessionAttrs}}
-	dsn := "pgsql:" + formatOptions(append(options, t.tlsOptions()...), "%s=%s", ";", func(value string) string {
-		if strings.ContainsAny(value, `'\ `) {
-			return quoteSingly(value)
+	options := []option{
+		{"host", host}, {"port", port}, {"dbname", divert("PGDATABASE", t.Database)},
+		{"target_session_attrs", t.SessionAttrs}, {"sslmode", t.ifTLS("verify-full")},
+		{"sslrootcert", divert("PGSSLROOTCERT", t.CAFile)},
+	}
+	dsn := "pgsql:" + formatOptions(options, "%s=%s", ";", func(value string) string {
+		if strings.ContainsAny(value, `'\`) || strings.ContainsFunc(value, unicode.IsSpace) {
+			return quote.Conninfo(value)
 		}
 		return value
 	})
-	return fmt.Sprintf("$pdo = new PDO(%s,\n    %s, null, [PDO::ATTR_TIMEOUT => %d%s]);", quoteSingly(dsn),
-		quoteSingly(t.Role), t.Timeout, t.ifPooled(", PDO::PGSQL_ATTR_DISABLE_PREPARES => true"))
+	return fmt.Sprintf("%s$pdo = new PDO(%s,\n    %s, null, [PDO::ATTR_TIMEOUT => %d%s]);", variables, quotePHP(dsn),
+		quotePHP(t.Role), t.Timeout, t.ifPooled(", PDO::PGSQL_ATTR_DISABLE_PREPARES => true"))
 }
 
-// quoteSingly quotes for PHP, and for libpq's keywords.
-func quoteSingly(value string) string {
-	return "'" + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(value) + "'"
+// quotePHP escapes bytes, in double quotes, if a screen could not show the value.
+func quotePHP(value string) string {
+	if !strings.ContainsFunc(value, func(c rune) bool { return !unicode.IsPrint(c) }) {
+		return "'" + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(value) + "'"
+	}
+	var quoted []byte
+	for _, c := range []byte(value) {
+		if c < ' ' || c > '~' || strings.IndexByte(`"\$`, c) >= 0 {
+			quoted = fmt.Appendf(quoted, `\x%02x`, c)
+		} else {
+			quoted = append(quoted, c)
+		}
+	}
+	return `"` + string(quoted) + `"`
 }
 
 // formatPq makes lib/pq send a statement and its parameters together. Otherwise they may reach two server connections.

@@ -7,8 +7,11 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"unicode"
 
+	"github.com/pgrun/pgrun/internal/base/escape"
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // Host is a name or an IP address, with a port.
@@ -45,11 +48,11 @@ type Target struct {
 // option is a keyword of a connection string. One without a value is left out.
 type option struct{ key, value string }
 
-func formatOptions(options []option, format, separator string, quote func(string) string) string {
+func formatOptions(options []option, format, separator string, write func(string) string) string {
 	var parts []string
 	for _, o := range options {
 		if o.value != "" {
-			parts = append(parts, fmt.Sprintf(format, o.key, quote(o.value)))
+			parts = append(parts, fmt.Sprintf(format, o.key, write(o.value)))
 		}
 	}
 	return strings.Join(parts, separator)
@@ -94,9 +97,9 @@ func (t Target) splitHosts() (host, port string) {
 	return strings.Join(names, ","), strings.Join(ports, ",")
 }
 
-// escapeQuery keeps a path readable. libpq does not decode + as a space.
+// escapeQuery keeps a path and a list readable.
 func escapeQuery(value string) string {
-	return strings.NewReplacer("+", "%20", "%2F", "/", "%2C", ",").Replace(url.QueryEscape(value))
+	return strings.NewReplacer("%2F", "/", "%2C", ",").Replace(escape.URL(value))
 }
 
 func (t Target) formatURI(options []option) string {
@@ -109,7 +112,7 @@ func (t Target) formatURI(options []option) string {
 func (t Target) URI() string { return t.formatURI(t.libpqOptions()) }
 
 // Psql returns a shell command.
-func (t Target) Psql() string { return "psql '" + t.URI() + "'" }
+func (t Target) Psql() string { return "psql " + quote.Shell(t.URI()) }
 
 // JDBC returns the URL for pgJDBC.
 func (t Target) JDBC() string {
@@ -117,7 +120,7 @@ func (t Target) JDBC() string {
 	options := []option{
 		{"targetServerType", serverType}, {"connectTimeout", strconv.Itoa(t.Timeout)}, {"prepareThreshold", t.ifPooled("0")},
 	}
-	return "jdbc:postgresql://" + t.HostList() + "/" + url.PathEscape(t.Database) + "?user=" + url.QueryEscape(t.Role) +
+	return "jdbc:postgresql://" + t.HostList() + "/" + escape.URL(t.Database) + "?user=" + url.QueryEscape(t.Role) +
 		"&" + formatOptions(append(options, t.tlsOptions()...), "%s=%s", "&", escapeQuery)
 }
 
@@ -131,7 +134,7 @@ func (t Target) DotNet() string {
 }
 
 func quoteDotNet(value string) string {
-	if !strings.ContainsAny(value, `;'"= `) {
+	if !strings.ContainsAny(value, `;'"=`) && !strings.ContainsFunc(value, unicode.IsSpace) {
 		return value
 	}
 	return `"` + strings.ReplaceAll(value, `"`, `""`) + `"`
