@@ -3,6 +3,7 @@ package metrics
 
 import (
 	"context"
+	"encoding/hex"
 	"fmt"
 	"os"
 	"os/exec"
@@ -15,6 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pgrun/pgrun/internal/base/atomicfile"
+	"github.com/pgrun/pgrun/internal/base/escape"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/internal/hostcmd/psql"
 )
@@ -70,8 +73,8 @@ func writeKernelMetric(ctx context.Context, dir, running string, installed []str
 	return atomicfile.Publish(dir+"/pgrun_kernel.prom", fmt.Sprintf(
 		`# HELP pgrun_kernel_older Whether the host booted an older kernel than it had.
 # TYPE pgrun_kernel_older gauge
-pgrun_kernel_older{running=%q,newest=%q} %d
-`, running, newest, older))
+pgrun_kernel_older{running=%s,newest=%s} %d
+`, escape.Label(running), escape.Label(newest), older))
 }
 
 // Databases returns the command that runs a query in each database of the leader and prints the sorted rows. Its
@@ -100,7 +103,9 @@ func queryDatabases(ctx context.Context, args []string, std helper.Stdio) (int, 
 	var rows []string
 	for _, database := range query("postgres", "--command=SELECT datname FROM pg_catalog.pg_database "+
 		"WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2") {
-		rows = append(rows, query(database, "--file="+args[1])...)
+		for _, row := range query(database, "--file="+args[1]) {
+			rows = append(rows, formatMetric(database, row))
+		}
 	}
 	for _, row := range slices.Sorted(slices.Values(rows)) {
 		if _, err := fmt.Fprintln(std.Out, row); err != nil {
@@ -108,4 +113,29 @@ func queryDatabases(ctx context.Context, args []string, std helper.Stdio) (int, 
 		}
 	}
 	return 0, nil
+}
+
+// relationRow matches a row of the query: a metric, a schema and a relation in hexadecimal, and a value.
+var relationRow = regexp.MustCompile(`^(\w+)\t((?:[0-9a-f]{2})+)\t((?:[0-9a-f]{2})+)\t(\S+)$`)
+
+// formatMetric returns the line for a row. The query that pgrun 0.7 and earlier have installed returns whole lines.
+func formatMetric(database, row string) string {
+	fields := relationRow.FindStringSubmatch(row)
+	if fields == nil {
+		return row
+	}
+	schema, _ := hex.DecodeString(fields[2]) // the pattern admits only pairs of digits
+	name, _ := hex.DecodeString(fields[3])
+	relation := formatName(string(schema), ".") + "." + formatName(string(name), ".")
+	return fmt.Sprintf("%s{datname=%s,relation=%s} %s", fields[1], escape.Label(formatName(database, "")),
+		escape.Label(relation), fields[4])
+}
+
+// formatName quotes a name that has a separator, or is not printable UTF-8. The exporter would drop one of two series
+// with the same labels.
+func formatName(name, separators string) string {
+	if quoted := strconv.Quote(name); quoted != `"`+name+`"` || strings.ContainsAny(name, separators) {
+		return quoted
+	}
+	return name
 }

@@ -1,13 +1,16 @@
 package metrics
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+	"unicode/utf8"
 
+	"github.com/pgrun/pgrun/internal/base/escape/escapetest"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
@@ -66,6 +69,25 @@ esac`
 		code, err := Databases().Run(t.Context(), []string{psql, "q.sql"}, helper.Stdio{Out: &out, Err: &told})
 		if code != 0 || err != nil || out.String() != want || strings.Contains(told.String(), "timeout") != (want != "") {
 			t.Errorf("in recovery %q: exit %d, %v\n%s%s", recovery, code, err, &out, &told)
+		}
+	}
+}
+
+func TestDifferentNamesGetDifferentLabels(t *testing.T) {
+	format := func(database, schema, name string) string {
+		return formatMetric(database, fmt.Sprintf("m\t%x\t%x\t0.5", schema, name))
+	}
+	if got := format("my.db", "public", "заказ"); got != `m{datname="my.db",relation="public.заказ"} 0.5` {
+		t.Error(got)
+	}
+	seen := map[string][3]string{}
+	for _, s := range append(escapetest.Strings(1000), "\xe4", "\xf6", `\xe4`, `"\xe4"`) {
+		for _, names := range [][3]string{{s, "a", "b"}, {"d", s + ".a", "b"}, {"d", s, "a.b"}, {"d", "a", s}} {
+			line := format(names[0], names[1], names[2])
+			if other, ok := seen[line]; ok && other != names || !utf8.ValidString(line) || strings.Contains(line, "\n") {
+				t.Errorf("%q and %q: %s", names, other, line)
+			}
+			seen[line] = names
 		}
 	}
 }
