@@ -67,6 +67,9 @@ func (r *Role) sandboxSettings(v *runner.View) string {
 
 // Apply configures pgBackRest. The repository is created later, once the cluster has a leader.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
+	if err := r.Schedule.refuseInvalid(ctx, t); err != nil {
+		return err
+	}
 	if err := r.refuseLoss(ctx, t); err != nil {
 		return err
 	}

@@ -89,7 +89,7 @@ type Schedule struct {
 func New() runner.Role {
 	return &Role{
 		Encrypt: true, KeepDays: 14, Folder: "/var/lib/pgbackrest", Port: defaultPort,
-		Schedule: Schedule{Full: "Sun 01:00", Diff: "Mon..Sat 01:00", Trial: "Sun 06:00"},
+		Schedule: defaultSchedule(),
 	}
 }
 

@@ -14,11 +14,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-var (
-	dirForm = regexp.MustCompile(`^(/[A-Za-z0-9._-]+)+$`)
-	// calendarForm checks only the characters of a calendar event. systemd validates the syntax.
-	calendarForm = regexp.MustCompile(`^[A-Za-z0-9 .,:*/~_+-]*$`)
-)
+var dirForm = regexp.MustCompile(`^(/[A-Za-z0-9._-]+)+$`)
 
 // Validate reports problems in the inventory's pgbackrest section.
 func (r *Role) Validate(v *runner.View) {
@@ -133,19 +129,6 @@ func validateParameters(v *runner.View) {
 	if set, _ := runner.Section[*postgres.Role](v).Settings(); set["archive_mode"] == "off" || set["wal_level"] == "minimal" {
 		v.Problem("", "postgres.parameters turns archiving off (archive_mode): remove that parameter, or remove the "+
 			"repositories")
-	}
-}
-
-func (s Schedule) validate(v *runner.View) {
-	for key, time := range map[string]string{"full": s.Full, "diff": s.Diff, "incr": s.Incr, "trial": s.Trial} {
-		if !calendarForm.MatchString(time) {
-			v.Problem("schedule."+key, "%q is not a systemd calendar expression: use a value such as \"Sun 01:00\" or \"*-*-* "+
-				"02:30\"", time)
-		}
-	}
-	if s.Full == "" {
-		v.Warning("schedule.full", "no full backup is ever taken after the first one: all later backups depend on it, and "+
-			"restores take longer and longer")
 	}
 }
 
