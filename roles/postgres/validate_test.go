@@ -199,3 +199,17 @@ func TestValidationIsLinearInRoles(t *testing.T) {
 		t.Errorf("%.0f allocations for 100 roles, and %.0f for 400", few, many)
 	}
 }
+
+func TestInvisibleEndsOfNamesAreRefused(t *testing.T) {
+	for entry, isRefused := range map[string]bool{
+		`name: "app\u00a0"`: true, `name: "\u200bapp"`: true, `name: "app\ufeff"`: true, `name: "app\u3164"`: true,
+		`name: "a\u00a0pp"`: false, `name: größe`: false, `name: "app\u00a0", state: absent`: false,
+	} {
+		for _, key := range []string{"roles", "databases"} {
+			got := strings.Join(oneHostCluster(key+": [{"+entry+"}]").Validate(t, "db1", "postgres").Lines(), "\n")
+			if strings.Contains(got, `would have to type: write "app"`) != isRefused {
+				t.Errorf("%s, %s: %s", key, entry, got)
+			}
+		}
+	}
+}

@@ -3,6 +3,7 @@ package objects
 import (
 	"fmt"
 	"strings"
+	"unicode"
 
 	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/runner"
@@ -61,6 +62,7 @@ func (w *Wanted) validateRoles(v *runner.View) {
 			v.Problem(key+".name", "%q is listed twice", role.Name)
 		}
 		seen[role.Name] = true
+		validateEnds(v, key, role.Name, role.State)
 		for j, group := range role.MemberOf {
 			if !ValidName(group) {
 				v.Problem(fmt.Sprintf("%s.member_of[%d]", key, j), "%q is not a valid role name", group)
@@ -139,6 +141,7 @@ func (w *Wanted) validateDatabases(v *runner.View) {
 			v.Problem(key+".name", "%q is listed twice", db.Name)
 		}
 		seen[db.Name] = true
+		validateEnds(v, key, db.Name, db.State)
 		switch {
 		case db.Owner != "" && !ValidName(db.Owner):
 			v.Problem(key+".owner", "%q is not a valid role name", db.Owner)
@@ -178,4 +181,17 @@ func validateExtensions(v *runner.View, key string, list []Extension) {
 // ValidName reports whether PostgreSQL stores a name unchanged. PostgreSQL truncates names longer than 63 bytes.
 func ValidName(name string) bool {
 	return name != "" && len(name) <= 63 && !strings.ContainsFunc(name, func(c rune) bool { return c < ' ' || c == 127 })
+}
+
+// validateEnds reports a name that begins or ends with a character that nobody sees, as one copied from a web page
+// may. An object with such a name can still be dropped.
+func validateEnds(v *runner.View, key, name, state string) {
+	visible := strings.TrimFunc(name, func(c rune) bool {
+		return !unicode.IsPrint(c) && unicode.In(c, unicode.Z, unicode.Cf, unicode.Cc) ||
+			unicode.Is(unicode.Other_Default_Ignorable_Code_Point, c)
+	})
+	if visible != name && state != Absent && ValidName(name) {
+		v.Problem(key+".name", "%+q begins or ends with an invisible character or a no-break space, which clients "+
+			"would have to type: write %q, and rename the object if it exists", name, visible)
+	}
 }
