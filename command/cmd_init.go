@@ -143,7 +143,7 @@ func (p *program) initFile(c *cli.Context, path string) error {
 		return err
 	}
 	if !bytes.Equal(text, starter) { // the unchanged starter inventory contains no user input to validate
-		if err := p.validateInventory(c.Context, path, text); err != nil {
+		if err := p.validateInventory(c.Context, path, hardenIfAsked(c, text)); err != nil {
 			return err
 		}
 	}
@@ -158,10 +158,14 @@ func (p *program) writeInventory(c *cli.Context, path string, text []byte) error
 	if err != nil {
 		return err
 	}
+	return scaffold.Write(p.stdout, path, hardenIfAsked(c, text), jsonSchema)
+}
+
+func hardenIfAsked(c *cli.Context, text []byte) []byte {
 	if c.Bool("hardened") {
-		text = scaffold.Harden(text)
+		return scaffold.Harden(text)
 	}
-	return scaffold.Write(p.stdout, path, text, jsonSchema)
+	return text
 }
 
 // initFrom writes the inventory for a cluster that replaces a running server. It queries the server before it
@@ -190,7 +194,7 @@ func (p *program) initFrom(c *cli.Context, path string) error {
 	if text, err = source.Fill(text); err != nil {
 		return usagef("--from: %v", err)
 	}
-	if err := p.validateInventory(c.Context, path, text); err != nil {
+	if err := p.validateInventory(c.Context, path, hardenIfAsked(c, text)); err != nil {
 		fmt.Fprintf(p.stderr, "pgrun: nothing was written, because site.yml would reject this inventory; "+
 			"fix the flags or the source server:\n")
 		return err
@@ -226,7 +230,7 @@ func (p *program) buildInventory(c *cli.Context, path string) (text []byte, name
 		if !isTerminal(os.Stdin) || !isTerminal(p.stdout) {
 			return starter, "", nil
 		}
-		validate := func(text []byte) error { return p.validateInventory(c.Context, path, text) }
+		validate := func(text []byte) error { return p.validateInventory(c.Context, path, hardenIfAsked(c, text)) }
 		if wanted, err = scaffold.Ask(os.Stdin, p.stdout, c.IsSet("from"), validate); err != nil {
 			return nil, "", err
 		}

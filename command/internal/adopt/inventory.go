@@ -12,6 +12,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/escape"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/base/yamlnode"
@@ -20,7 +21,7 @@ import (
 
 // section holds the keys of the postgres section that are derived from the source.
 type section struct {
-	Packages    []string `yaml:",omitempty,flow"`
+	Packages    []string `yaml:",omitempty"`
 	Parameters  map[string]string
 	HBA         []reject     `yaml:",omitempty"`
 	Tablespaces []tablespace `yaml:",omitempty"`
@@ -120,23 +121,23 @@ func (s *Source) postgresSection(example []byte) ([]string, error) {
 
 // encodeYAML returns the YAML lines for a value, preceded by a comment.
 func encodeYAML[T any](comment string, described T) ([]string, error) {
-	var node yaml.Node
-	if err := node.Encode(described); err != nil {
+	node, err := escape.YAMLNode(described)
+	if err != nil {
 		return nil, fmt.Errorf("cannot encode the source's configuration as YAML: %w", err)
 	}
-	formatNode(&node)
+	formatNode(node)
 	var text strings.Builder
 	text.WriteString("# " + comment + "\n")
 	encoder := yaml.NewEncoder(&text)
 	encoder.SetIndent(2)
-	if err := encoder.Encode(&node); err != nil {
+	if err := encoder.Encode(node); err != nil {
 		return nil, fmt.Errorf("cannot encode the source's configuration as YAML: %w", err)
 	}
 	return strings.Split(strings.TrimSuffix(text.String(), "\n"), "\n"), nil
 }
 
-// formatNode prepares generated YAML for printing: it puts each list item on one line, and tags template-like names as
-// !unsafe.
+// formatNode prepares generated YAML for printing: it puts a list of scalars, and each item of another list, on one
+// line. It tags template-like names as !unsafe.
 func formatNode(n *yaml.Node) {
 	// Names must never be evaluated as templates: any user who can create a database on the source can choose one.
 	if yamlnode.IsTemplate(n) {
@@ -145,6 +146,9 @@ func formatNode(n *yaml.Node) {
 	for _, child := range n.Content {
 		if n.Kind == yaml.SequenceNode && child.Kind == yaml.MappingNode {
 			child.Style = yaml.FlowStyle
+		}
+		if n.Kind == yaml.SequenceNode && child.Kind == yaml.ScalarNode {
+			n.Style = yaml.FlowStyle
 		}
 		formatNode(child)
 	}

@@ -60,7 +60,7 @@ func NewAWSCluster(name, regions string) (AWSCluster, error) {
 	if err := checkName("--name", name); err != nil {
 		return c, err
 	}
-	names, layouts := strings.FieldsFunc(regions, func(r rune) bool { return r == ',' || r == ' ' }), awsLayouts()
+	names, layouts := splitList(regions), awsLayouts()
 	if len(names) == 0 || len(names) > len(layouts) {
 		return c, usagef("--regions: --topology aws needs one to three regions, not %d; for example, "+
 			"--regions eu-west-1,eu-central-1", len(names))

@@ -59,8 +59,8 @@ func (b Backup) addTo(text string, t *topology, hosts []newHost) (string, error)
 		return "", err
 	}
 	// Each example ends with its groups.
-	return fmt.Sprintf("%s    backup:\n      hosts:\n        %s: {ansible_host: %s}\n",
-		insertAfter(text, pkiLine, backupSection), h.name, h.address), nil
+	return fmt.Sprintf("%s    backup:\n      hosts:\n        %s\n",
+		insertAfter(text, pkiLine, backupSection), formatHost(h)), nil
 }
 
 func parseBackupHost(entry string, others []newHost) (newHost, error) {

@@ -9,10 +9,16 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
+	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/base/escape"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 	"github.com/pgrun/pgrun/modules/quote"
 )
 
@@ -50,6 +56,9 @@ var initLine = regexp.MustCompile(`(?m)^#   pgrun init .*\n`)
 
 // Inventory returns the topology's example inventory, with the user's values substituted.
 func (n Cluster) Inventory(path string) ([]byte, error) {
+	if err := n.checkText(path); err != nil {
+		return nil, err
+	}
 	example, err := openTopology(n.Topology)
 	if err != nil {
 		return nil, err
@@ -61,7 +70,7 @@ func (n Cluster) Inventory(path string) ([]byte, error) {
 	if err := example.checkShared(n.Address); err != nil {
 		return nil, err
 	}
-	networks := cmp.Or(n.Networks, networksOf(hosts))
+	networks := lists.Join(splitList(cmp.Or(n.Networks, networksOf(hosts))), ", ", formatScalar)
 	if networks == "" {
 		return nil, usagef("--networks is missing: the hosts have public addresses, so name the networks of your clients")
 	}
@@ -72,23 +81,22 @@ func (n Cluster) Inventory(path string) ([]byte, error) {
 	database := formatScalar(cmp.Or(n.Database, "app"))
 	values := []string{
 		"-i " + example.name + ".yml", "-i " + quote.ShellIfNeeded(path),
-		"ansible_user: admin\n", "ansible_user: " + cmp.Or(n.User, "admin") + "\n" + keyLine,
+		"ansible_user: admin\n", "ansible_user: " + formatScalar(cmp.Or(n.User, "admin")) + "\n" + keyLine,
 		"- name: app\n", "- name: " + database + "\n",
 		"{name: app, owner:", "{name: " + database + ", owner:",
-		"name: " + example.cluster + "\n", "name: " + cmp.Or(n.Name, "main") + "\n",
+		"name: " + example.cluster + "\n", "name: " + formatScalar(cmp.Or(n.Name, "main")) + "\n",
 		"networks: [10.0.0.0/24]", "networks: [" + networks + "]",
 	}
 	text := initLine.ReplaceAllString(example.text, "")
 	if isNone(n.Address) {
 		text = removeVirtualIP(text)
 	} else if example.shared != "" {
-		values = append(values, example.shared, n.Address)
+		values = append(values, "["+example.shared+"]", "["+lists.Join(splitList(n.Address), ", ", formatScalar)+"]",
+			example.shared, n.Address)
 	}
 	for i, h := range hosts {
 		old := example.hosts[i]
-		values = append(values,
-			old.name+": {ansible_host: "+old.address.String()+"}", h.name+": {ansible_host: "+h.address.String()+"}",
-			old.name+": {}", h.name+": {}")
+		values = append(values, formatHost(old), formatHost(h), old.name+": {}", escape.YAMLScalar(h.name)+": {}")
 	}
 	text, err = n.Backup.addTo(strings.NewReplacer(values...).Replace(text), example, hosts)
 	return []byte(text), err
@@ -130,17 +138,34 @@ func formatKeyLine(path string) (string, error) {
 	return "    ansible_ssh_private_key_file: " + formatScalar(path) + "\n", nil
 }
 
-var (
-	plainScalar = regexp.MustCompile(`^(?:[A-Za-z/]|~/)[\w./-]*$`)
-	yamlKeyword = regexp.MustCompile(`^(?i:null|true|false|yes|no|on|off)$`)
-)
-
-// formatScalar quotes a string unless YAML reads it as it is, also inside braces.
+// formatScalar returns the user's value for a line of the inventory, where it must not be taken for a template.
 func formatScalar(value string) string {
-	if plainScalar.MatchString(value) && !yamlKeyword.MatchString(value) {
-		return value
+	if yamlnode.IsTemplate(&yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: value}) {
+		return "!unsafe " + escape.YAMLScalar(value)
 	}
-	return strconv.Quote(value)
+	return escape.YAMLScalar(value)
+}
+
+// formatHost returns a host's entry in the inventory.
+func formatHost(h newHost) string {
+	return escape.YAMLScalar(h.name) + ": {ansible_host: " + formatScalar(h.address.String()) + "}"
+}
+
+func splitList(list string) []string {
+	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
+}
+
+// checkText refuses what an inventory cannot hold. The path of the inventory is repeated in its comments.
+func (n Cluster) checkText(path string) error {
+	for _, value := range []string{
+		path, n.Hosts, n.User, n.Address, n.Networks, n.Name, n.Database, n.Key,
+		n.Backup.Target, n.Backup.Region, n.Backup.Endpoint,
+	} {
+		if !utf8.ValidString(value) || strings.ContainsFunc(value, unicode.IsControl) {
+			return usagef("%q has a control character, or is not UTF-8: type it again", value)
+		}
+	}
+	return nil
 }
 
 func insertAfter(text string, line *regexp.Regexp, added string) string {

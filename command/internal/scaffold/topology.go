@@ -55,7 +55,7 @@ func openTopology(name string) (*topology, error) {
 
 // assignHosts parses the value of --hosts, and assigns its addresses and optional names to the topology's hosts.
 func (t *topology) assignHosts(list string) ([]newHost, error) {
-	entries := strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
+	entries := splitList(list)
 	if len(entries) != len(t.hosts) {
 		return nil, usagef("--hosts: the topology %s needs %d hosts, not %d, in this order: %s", t.name, len(t.hosts),
 			len(entries), t.describeHosts())
