@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/pg/pgoptions"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // Script is SQL for psql, run as a system user over the local socket. Values
@@ -81,7 +82,7 @@ func (c Command) ReadOnlySession() Command {
 // formatConninfo returns a connection string for a database. A bare name is unsafe: psql would parse it as a connection
 // string if it contains = or looks like a URL.
 func formatConninfo(database string) string {
-	return "dbname='" + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(database) + "'"
+	return "dbname=" + quote.Conninfo(database)
 }
 
 var variableName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/escape"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/quote"
@@ -276,11 +277,10 @@ func (s Session) fullEnvironment() []string {
 
 // writeEnvironment writes the environment variables to a file, to keep a proxy password out of systemd-run's arguments.
 func (s Session) writeEnvironment(ctx context.Context, h modules.Host) error {
-	quote := strings.NewReplacer(`\`, `\\`, `"`, `\"`)
 	var text []byte
 	for _, variable := range s.fullEnvironment() {
 		name, value, _ := strings.Cut(variable, "=")
-		text = fmt.Appendf(text, "%s=\"%s\"\n", name, quote.Replace(value))
+		text = append(text, escape.UnitVariable(name, value)...)
 	}
 	return writeRoot(ctx, h, aptEnvFile, text, 0o600)
 }

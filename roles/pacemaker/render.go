@@ -8,6 +8,7 @@ import (
 	"net/netip"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/balancer"
+	"github.com/pgrun/pgrun/modules/quote"
 	"github.com/pgrun/pgrun/roles/internal/pooling"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/virtual"
@@ -50,11 +51,11 @@ func agentScript(v *runner.View) string {
 	args := []string{`"$1"`, virtual.Socket}
 	for _, p := range virtual.Others(v) {
 		for _, endpoint := range virtual.OwnDoors(p) {
-			args = append(args, "'"+endpoint+"'") // an IPv6 address has brackets
+			args = append(args, quote.Shell(endpoint)) // an IPv6 address has brackets
 		}
 	}
 	for _, arg := range pooling.ListCheckArgs(v) {
-		args = append(args, "'"+arg+"'")
+		args = append(args, quote.Shell(arg))
 	}
 	// Keep the path in the script's last line: virtual.Former recognizes pgrun's agent by that path.
 	return program.Script(balancer.Agent(), args...) +

@@ -8,11 +8,13 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/pgrun/pgrun/internal/base/escape"
 	"github.com/pgrun/pgrun/internal/hostcmd/archive"
 	"github.com/pgrun/pgrun/internal/hostcmd/replica"
 	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
+	"github.com/pgrun/pgrun/modules/quote"
 	"github.com/pgrun/pgrun/roles/internal/logins"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/copyplan"
@@ -73,8 +75,7 @@ type credentials struct {
 	Authority string `yaml:"sslrootcert,omitempty"`
 }
 
-// quotedString is always quoted in YAML. Patroni reads YAML 1.1, in which some words that the encoder leaves unquoted
-// would not be parsed as strings.
+// quotedString is always quoted in YAML, as in the files of earlier releases.
 type quotedString string
 
 // MarshalYAML returns the string in double quotes.
@@ -208,7 +209,7 @@ func (r *run) renderConfig(o *runner.Observer, machine postgres.Machine, limit s
 	f.setInternalTLS(o.View, r.staysPlain)
 	f.setWALDir(paths.WAL)
 	r.configureStandby(&f, o.View, paths)
-	text, err := yaml.Marshal(f)
+	text, err := escape.YAML(f)
 	return append([]byte(conf.Written), text...), err
 }
 
@@ -220,7 +221,7 @@ func roleChangeCallbacks(host runner.Peer, own string) map[string]string {
 	for _, c := range host.Claims {
 		commands = append(commands, c.RoleChange...)
 	}
-	return map[string]string{"on_role_change": "/bin/sh -c '" + strings.Join(append(commands, own), "; ") + "'"}
+	return map[string]string{"on_role_change": "/bin/sh -c " + quote.Shell(strings.Join(append(commands, own), "; "))}
 }
 
 // toMap returns the tags in Patroni's format, omitting those that are off.

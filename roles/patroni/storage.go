@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/escape"
 	"github.com/pgrun/pgrun/internal/base/poll"
 	"github.com/pgrun/pgrun/internal/host/datadir"
 	"github.com/pgrun/pgrun/internal/logs/hostlog"
@@ -172,7 +173,7 @@ func (r *Role) queryLocations(ctx context.Context, h modules.Host, o *runner.Obs
 	if !ok {
 		return nil, fmt.Errorf("the PostgreSQL address of host %s is unknown", leader.Name)
 	}
-	password := strings.NewReplacer(`\`, `\\`, ":", `\:`).Replace(r.RewindPassword.Reveal())
+	password := escape.Passfile(r.RewindPassword.Reveal())
 	if err := h.WriteFile(ctx, modules.Content{
 		Path: askPassfile, Data: []byte("*:*:postgres:" + pgusers.RewindUser + ":" + password + "\n"),
 		Attributes: modules.Attributes{Owner: pgusers.Superuser, Group: pgusers.Superuser, Mode: 0o600},

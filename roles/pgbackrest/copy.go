@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/escape"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
@@ -37,10 +39,10 @@ func (r *Role) copyOn(v *runner.View) backupstatus.Copy {
 // copyService returns the systemd unit that runs a point-in-time copy of the cluster. The unit does not start at boot,
 // and systemd unloads it after a failure.
 func (r *Role) copyService(v *runner.View, c restorekit.Copy) string {
-	options := `"` + strings.Join(c.Options, `" "`) + `"`
+	options := lists.Join(c.Options, " ", escape.UnitArgument)
 	return `# Written by pgrun.
 [Unit]
-Description=Copy of ` + v.Cluster + `: ` + c.Moment + `
+Description=Copy of ` + v.Cluster + `: ` + escape.UnitText(c.Moment) + `
 CollectMode=inactive-or-failed
 [Service]
 Type=forking

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/pg/pgusers"
+	"github.com/pgrun/pgrun/modules/quote"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/haproxy"
 	"github.com/pgrun/pgrun/roles/internal/logins"
@@ -79,6 +80,5 @@ func (r *Role) renderUserlist(v *runner.View) string {
 
 // authUserLine returns the userlist.txt line for PgBouncer's own database role.
 func (r *Role) authUserLine() string {
-	return fmt.Sprintf("\"%s\" \"%s\"\n", Name,
-		strings.ReplaceAll(r.Password.Reveal(), `"`, `""`)) // backslashes need no escaping there
+	return quote.Identifier(Name) + " " + quote.Identifier(r.Password.Reveal()) + "\n"
 }

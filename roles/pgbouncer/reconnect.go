@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/escape"
 	"github.com/pgrun/pgrun/internal/hostcmd/pooler"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
@@ -201,7 +202,7 @@ func queryDigest(ctx context.Context, h modules.Host, v *runner.View, password s
 		Text: "SELECT pgbouncer.settings();",
 	}
 	if pooling.IsOnBalancer(v) {
-		password = strings.NewReplacer(`\`, `\\`, ":", `\:`).Replace(password)
+		password = escape.Passfile(password)
 		err := writeRunFile(ctx, h, modules.Content{
 			Path: passfile, Data: []byte("*:*:postgres:" + Name + ":" + password + "\n"),
 			Attributes: modules.Attributes{Owner: Name, Group: Name, Mode: 0o600},

@@ -7,11 +7,11 @@ import (
 	"net/netip"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/escape"
 	"github.com/pgrun/pgrun/internal/service/alerts"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/service"
-	"gopkg.in/yaml.v3"
 )
 
 // alertmanagerService describes Alertmanager for package service.
@@ -36,7 +36,7 @@ const (
 func (r *Role) alertmanagerConfig(private modules.Attributes) modules.Module {
 	file := modules.File{Path: alertmanagerPath, Attributes: private, Validate: []string{"amtool", "check-config", "{}"}}
 	return modules.Func{Name: file.String(), Find: func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
-		text, err := yaml.Marshal(r.Receivers.buildConfig())
+		text, err := escape.YAML(r.Receivers.buildConfig())
 		if err != nil {
 			return nil, err
 		}

@@ -11,8 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"gopkg.in/yaml.v3"
-
+	"github.com/pgrun/pgrun/internal/base/escape"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/packaged"
@@ -209,7 +208,7 @@ func writeTargets(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	for _, j := range scrapeJobs(t.View) {
-		text, err := yaml.Marshal(keepPlainTargets(ctx, t, j, j.listTargets()))
+		text, err := escape.YAML(keepPlainTargets(ctx, t, j, j.listTargets()))
 		if err != nil {
 			return err
 		}

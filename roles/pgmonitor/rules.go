@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/escape"
 	"github.com/pgrun/pgrun/internal/service/alerts"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
@@ -95,5 +96,5 @@ func delayMetric(v *runner.View) string {
 		return ""
 	}
 	return gaugeHeader(name, "By how much the inventory delays this replica.") +
-		fmt.Sprintf("%s{member=%q} %g\n", name, v.Host.Name, d.Seconds())
+		fmt.Sprintf("%s{member=%s} %g\n", name, escape.Label(v.Host.Name), d.Seconds())
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/escape"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/guard/plaintext"
 	"github.com/pgrun/pgrun/internal/service/alerts"
@@ -298,7 +299,6 @@ func (r *Role) Record(ctx context.Context, h modules.Host, last runner.LastRun) 
 		failed = 1
 	}
 	var text strings.Builder
-	escape := strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`).Replace
 	for _, m := range []struct {
 		name, help string
 		value      int64
@@ -307,8 +307,8 @@ func (r *Role) Record(ctx context.Context, h modules.Host, last runner.LastRun) 
 		{"pgrun_run_changed_steps", "How many steps it changed.", int64(last.Changed)},
 		{"pgrun_run_failed", "Whether it failed, or lost its connection.", int64(failed)},
 	} {
-		fmt.Fprintf(&text, "# HELP %[1]s %[2]s\n# TYPE %[1]s gauge\n%[1]s{user=\"%[3]s\",playbook=\"%[4]s\"} %[5]d\n",
-			m.name, m.help, escape(last.User), escape(last.Playbook), m.value)
+		fmt.Fprintf(&text, "# HELP %[1]s %[2]s\n# TYPE %[1]s gauge\n%[1]s{user=%[3]s,playbook=%[4]s} %[5]d\n",
+			m.name, m.help, escape.Label(last.User), escape.Label(last.Playbook), m.value)
 	}
 	return h.WriteFile(ctx, modules.Content{Path: textfiles.Dir + last.Suffix + "/pgrun_run.prom",
 		Data: []byte(text.String()), Attributes: modules.Root(0o644)})

@@ -15,6 +15,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/pg/dcsvalue"
+	"github.com/pgrun/pgrun/modules/quote"
 )
 
 // slotSettings is what the dynamic configuration says about replication slots.
@@ -176,7 +177,8 @@ func (m *member) dropObsolete(ctx context.Context, c *cluster, server slotServer
 			isDone = false
 		default:
 			// PostgreSQL allows only lower-case letters, digits and _ in the name.
-			if _, err := m.queryLocal(ctx, "SELECT pg_catalog.pg_drop_replication_slot('"+slot.Name+"')"); err != nil {
+			drop := "SELECT pg_catalog.pg_drop_replication_slot(" + quote.Literal(slot.Name) + ")"
+			if _, err := m.queryLocal(ctx, drop); err != nil {
 				return false, err
 			}
 			m.logf("dropped the slot %s: %s", slot.Name, reason)

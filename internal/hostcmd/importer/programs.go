@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/escape"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/hostcmd/importer/dump"
 	"github.com/pgrun/pgrun/modules/quote"
@@ -72,7 +73,7 @@ func (t *task) runProgram(ctx context.Context, files []string, name string, args
 
 // runDump runs pg_dump on a session's database.
 func (t *task) runDump(ctx context.Context, s *session, args ...string) (string, error) {
-	passfile := "*:*:*:*:" + strings.NewReplacer(`\`, `\\`, `:`, `\:`).Replace(s.password) + "\n"
+	passfile := "*:*:*:*:" + escape.Passfile(s.password) + "\n"
 	args = append(args, "--verbose", "--no-password", "--dbname="+s.formatConninfo()+keepalives+"passfile="+firstFile)
 	return t.runProgram(ctx, []string{passfile}, "pg_dump", args...)
 }

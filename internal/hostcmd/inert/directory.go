@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"github.com/pgrun/pgrun/internal/base/atomicfile"
+	"github.com/pgrun/pgrun/internal/base/escape"
 	"github.com/pgrun/pgrun/internal/host/postmaster"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
@@ -88,7 +89,7 @@ func (s Settings) appendBlock(text string) string {
 	text, _, _ = strings.Cut(text, blockHeader)
 	lines := []string{strings.TrimRight(text, "\n") + "\n\n" + blockHeader}
 	for _, name := range slices.Sorted(maps.Keys(s)) {
-		lines = append(lines, name+" = '"+s[name]+"'\n")
+		lines = append(lines, escape.ServerSetting(name, s[name]))
 	}
 	return strings.Join(lines, "")
 }

@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"github.com/pgrun/pgrun/internal/base/atomicfile"
+	"github.com/pgrun/pgrun/internal/base/escape"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
@@ -118,7 +119,7 @@ func fitServerFile(path string, settings map[string]string) error {
 	var fitted []byte
 	for line := range bytes.Lines(text) {
 		if name, _, _ := bytes.Cut(line, []byte(" = ")); settings[string(name)] != "" {
-			line = fmt.Appendf(nil, "%s = '%s'\n", name, settings[string(name)])
+			line = []byte(escape.ServerSetting(string(name), settings[string(name)]))
 		}
 		fitted = append(fitted, line...)
 	}

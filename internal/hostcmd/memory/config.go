@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/base/escape"
 )
 
 // Provisional is the line that marks a configuration whose memory settings FitPatroni derives at each start.
@@ -71,9 +73,11 @@ func (c patroniConfig) render(settings map[string]string) ([]byte, error) {
 			delete(local, name)
 		}
 	}
-	if err := c.local.Encode(local); err != nil {
+	node, err := escape.YAMLNode(local)
+	if err != nil {
 		return nil, err
 	}
+	*c.local = *node
 	return yaml.Marshal(c.document)
 }
 

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/modules/quote"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -140,7 +141,7 @@ func FormatNames(names ...string) string {
 	for _, word := range names {
 		name, group := strings.CutPrefix(word, "+")
 		if !plainWord.MatchString(name) {
-			name = `"` + name + `"`
+			name = quote.Identifier(name)
 		}
 		if group {
 			name = "+" + name

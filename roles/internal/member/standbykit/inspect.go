@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/escape"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/packages/versions"
@@ -110,7 +111,7 @@ func (g Follower) InspectSource(ctx context.Context, t *runner.Target, name stri
 	do func(*Inspection, context.Context) error,
 ) error {
 	apply := func(ctx context.Context, h modules.Host) error {
-		password := strings.NewReplacer(`\`, `\\`, ":", `\:`).Replace(g.ReplicationPassword.Reveal())
+		password := escape.Passfile(g.ReplicationPassword.Reveal())
 		err := h.WriteFile(ctx, modules.Content{
 			Path: Passfile, Data: []byte("*:*:*:" + pgusers.Replicator + ":" + password + "\n"),
 			Attributes: modules.Attributes{Owner: pgusers.Superuser, Group: pgusers.Superuser, Mode: 0o600},

@@ -7,9 +7,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/modules"
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/escape"
+	"github.com/pgrun/pgrun/modules"
 )
 
 // Own is the member's local configuration: its identity and its server's settings.
@@ -112,11 +114,13 @@ func Set(text []byte, values map[string]any, section ...string) ([]byte, error) 
 			at.Content = slices.Delete(at.Content, i-1, i+1)
 			continue
 		}
-		if err := value.Encode(values[key]); err != nil {
+		node, err := escape.YAMLNode(values[key])
+		if err != nil {
 			return nil, err
 		}
+		*value = *node
 		if _, is := values[key].(string); is {
-			value.Style = yaml.DoubleQuotedStyle // Patroni reads YAML 1.1
+			value.Style = yaml.DoubleQuotedStyle
 		}
 	}
 	return yaml.Marshal(&all)

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/escape"
 	"github.com/pgrun/pgrun/internal/base/redact"
 	"github.com/pgrun/pgrun/internal/host/diskfree"
 	"github.com/pgrun/pgrun/modules"
@@ -174,13 +175,11 @@ func queryNumber(ctx context.Context, r modules.Reader, program, name string, va
 	return number, nil
 }
 
-// renderConfig formats settings as in postgresql.conf. Validate has already rejected invalid names and values with a
-// line break.
+// renderConfig formats settings as in postgresql.conf. Validate has already rejected invalid names.
 func renderConfig(values map[string]string) string {
-	quote := strings.NewReplacer(`\`, `\\`, `'`, `''`)
 	var text strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		fmt.Fprintf(&text, "%s = '%s'\n", name, quote.Replace(values[name]))
+		text.WriteString(escape.ServerSetting(name, values[name]))
 	}
 	return text.String()
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/internal/hostcmd/upgrade"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/quote"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -52,7 +53,7 @@ func (j *job) withServer(ctx context.Context, h modules.Host, i postgres.Install
 	if err := h.Remove(ctx, log); err != nil {
 		return err
 	}
-	options = append(options, "-p", sparePort, "-k '"+i.Socket+"'",
+	options = append(options, "-p", sparePort, "-k "+quote.Shell(i.Socket),
 		"-c unix_socket_permissions=0700 -c logging_collector=off", j.offlineOptions(i))
 	err := runAsPostgres(ctx, h, i.Bin+"/pg_ctl", "start", "--silent", "--pgdata="+i.Data, "--log="+log,
 		"--options="+strings.Join(options, " "))

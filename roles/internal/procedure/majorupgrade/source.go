@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/escape"
 	"github.com/pgrun/pgrun/internal/status/audit"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/census"
@@ -144,9 +145,8 @@ func (s *source) runInitdb(ctx context.Context, h modules.Host, i postgres.Insta
 		return err
 	}
 	var text strings.Builder
-	quote := strings.NewReplacer(`\`, `\\`, `'`, `''`, "\n", `\n`)
 	for _, name := range member.SortedNames(settings) {
-		fmt.Fprintf(&text, "%s = '%s'\n", name, quote.Replace(settings[name]))
+		text.WriteString(escape.ServerSetting(name, settings[name]))
 	}
 	return writePrivate(ctx, h, i.Data+"/postgresql.auto.conf", []byte(text.String()))
 }
