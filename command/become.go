@@ -15,6 +15,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/inputfile"
 	"github.com/pgrun/pgrun/internal/run/report"
 )
 
@@ -85,9 +86,13 @@ func (p *program) sudoPassword(c *cli.Context) (config.Secret, error) {
 		}
 		return config.NewSecret(password), nil
 	}
-	text, err := p.readSudoPassword(c, path)
+	saved, err := p.readSudoPassword(c, path)
 	if err != nil {
 		return config.Secret{}, usagef("--become-password-file: %v", err)
+	}
+	text, err := inputfile.DecodeText(saved)
+	if err != nil {
+		return config.Secret{}, usagef("--become-password-file %s: %v", path, err)
 	}
 	password := strings.Trim(string(text), "\r\n")
 	if password == "" || strings.ContainsAny(password, "\r\n") {
@@ -99,7 +104,7 @@ func (p *program) sudoPassword(c *cli.Context) (config.Secret, error) {
 // readSudoPassword reads a file, or runs it if it is executable, as Ansible does.
 func (p *program) readSudoPassword(c *cli.Context, path string) ([]byte, error) {
 	if path == "-" {
-		return io.ReadAll(io.LimitReader(os.Stdin, maxSudoPassword))
+		return inputfile.ReadAll(os.Stdin, maxSudoPassword)
 	}
 	f, err := os.Open(path)
 	if err != nil {
@@ -111,7 +116,7 @@ func (p *program) readSudoPassword(c *cli.Context, path string) ([]byte, error) 
 		return nil, err
 	}
 	if !info.Mode().IsRegular() || info.Mode()&0o111 == 0 {
-		return io.ReadAll(io.LimitReader(f, maxSudoPassword))
+		return inputfile.ReadAll(f, maxSudoPassword)
 	}
 	return p.runSudoScript(c, path)
 }
@@ -130,12 +135,12 @@ func (p *program) runSudoScript(c *cli.Context, path string) ([]byte, error) {
 		return nil, err
 	}
 	script := exec.CommandContext(c.Context, path)
-	script.Stdin, script.Stderr = os.Stdin, p.stderr
-	text, err := script.Output()
-	if err != nil {
+	output := &inputfile.Output{Limit: maxSudoPassword}
+	script.Stdin, script.Stdout, script.Stderr = os.Stdin, output, p.stderr
+	if err := script.Run(); err != nil {
 		return nil, fmt.Errorf("%s is executable, so it was run as a script, which failed: %w", path, err)
 	}
-	return text, nil
+	return output.Bytes()
 }
 
 // askSudoPassword prompts on the terminal without echo. Without a terminal it reads a line from stdin.
@@ -146,7 +151,7 @@ func (p *program) askSudoPassword() (string, error) {
 		if line == "" {
 			return "", err
 		}
-		return strings.TrimRight(line, "\r\n"), nil
+		return strings.TrimRight(string(inputfile.Decode([]byte(line))), "\r\n"), nil
 	}
 	defer tty.Close()
 	before, err := term.GetState(int(tty.Fd()))

@@ -88,7 +88,7 @@ func refuseSecrets(inv *inventory.Inventory, problems *config.Problems) error {
 		if err != nil {
 			return err
 		}
-		if line := redact.Revealing(text); line > 0 {
+		if line := redact.Revealing(inputfile.Decode(text)); line > 0 {
 			return usagef(refusal, fmt.Sprintf("%s:%d", path, line))
 		}
 	}
@@ -108,7 +108,7 @@ func (p *program) refuseVault(inv *inventory.Inventory) error {
 	const refusal = "%s is encrypted by ansible-vault, but an instance has no vault password: " +
 		"replace the secrets with !ssm NAME, !secretsmanager NAME or !command [...], so that instances fetch them"
 	for _, path := range inv.Files.Opened() {
-		if text, _ := inputfile.ReadText(path); vault.IsEncrypted(text) { // loading already reported any error
+		if text, _ := vault.ReadFile(path, inputfile.MaxSize); vault.IsEncrypted(text) { // loading reported any error
 			return usagef(refusal, path)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -238,6 +237,9 @@ func (v vaultCall) encryptStrings(texts []string) error {
 	return v.writeOutput(cmp.Or(v.c.String("output"), stream), []byte(out.String()))
 }
 
+// maxVaultString limits the input of encrypt_string, so that its output fits into a YAML file.
+const maxVaultString = 512 << 10
+
 type namedValue struct {
 	name string
 	text []byte
@@ -249,7 +251,7 @@ func (v vaultCall) namedValues(args []string) ([]namedValue, error) {
 	names := v.c.StringSlice("name")
 	texts := slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return arg == stream })
 	if len(texts) == 0 || len(texts) < len(args) || v.c.IsSet("stdin-name") {
-		text, err := v.readInput(stream)
+		text, err := v.readInput(stream, maxVaultString)
 		if err != nil {
 			return nil, err
 		}
@@ -257,7 +259,7 @@ func (v vaultCall) namedValues(args []string) ([]namedValue, error) {
 		if name == "" && len(texts) == 0 && len(names) > 0 {
 			name, names = names[0], names[1:]
 		}
-		values = append(values, namedValue{name, text})
+		values = append(values, namedValue{name, inputfile.Decode(text)})
 	}
 	if len(names) > len(texts) {
 		return nil, errors.New("there are more names than strings: give one string for each --name")
@@ -281,9 +283,13 @@ func (v vaultCall) convertFiles(paths []string, output string, change func([]byt
 	if len(paths) > 1 && output != "" && output != stream {
 		return errors.New("--output works with only one input file: name one file, or leave --output out")
 	}
+	limit := int64(vault.MaxFile)
+	if isEncryptOnly(v.c) {
+		limit = vault.MaxPlain
+	}
 	results := make([][]byte, len(paths))
 	for i, path := range paths {
-		text, err := v.readInput(path)
+		text, err := v.readInput(path, limit)
 		if err != nil {
 			return err
 		}
@@ -299,18 +305,23 @@ func (v vaultCall) convertFiles(paths []string, output string, change func([]byt
 	return nil
 }
 
-func (v vaultCall) readInput(path string) ([]byte, error) {
-	if path == stream {
-		if isInteractive() {
-			fmt.Fprintln(v.stderr, "Type the text, and end it with ^D (twice, to omit the final newline).")
+func (v vaultCall) readInput(path string, limit int64) ([]byte, error) {
+	file, name := os.Stdin, "the standard input"
+	if path != stream {
+		opened, err := os.Open(path)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", path, inputfile.Reason(err))
 		}
-		return io.ReadAll(os.Stdin)
+		defer opened.Close()
+		file, name = opened, path
+	} else if isInteractive() {
+		fmt.Fprintln(v.stderr, "Type the text, and end it with ^D (twice, to omit the final newline).")
 	}
-	text, err := os.ReadFile(path)
+	content, err := inputfile.ReadAll(file, limit)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, inputfile.Reason(err))
+		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	return text, nil
+	return content, nil
 }
 
 func (v vaultCall) writeOutput(path string, content []byte) error {

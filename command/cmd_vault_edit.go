@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/ansible/vault"
+	"github.com/pgrun/pgrun/internal/base/inputfile"
 )
 
 var errOneFile = errors.New("name one file: pgrun vault edit FILE, or pgrun vault create FILE")
@@ -22,7 +23,7 @@ func (v vaultCall) editFile(paths []string) error {
 	if len(paths) != 1 || paths[0] == stream {
 		return errOneFile
 	}
-	text, err := v.readInput(paths[0])
+	text, err := v.readInput(paths[0], vault.MaxFile)
 	if err != nil {
 		return err
 	}
@@ -32,6 +33,9 @@ func (v vaultCall) editFile(paths []string) error {
 	plain, key, err := v.keys.Open(text)
 	if err != nil {
 		return fmt.Errorf("%s: %w", paths[0], err)
+	}
+	if err := inputfile.CheckSize(int64(len(plain)), vault.MaxPlain); err != nil { // before the user starts editing
+		return fmt.Errorf("%s: the content %w", paths[0], err)
 	}
 	if v.c.IsSet("encrypt-vault-id") {
 		if key, err = v.encryptionKey(); err != nil {

@@ -65,7 +65,7 @@ func configuredKeys(c *cli.Context, cfg ansiblecfg.Config) vault.Keyring {
 		}
 	}
 	if file := cfg.Get("defaults", "vault_password_file", "ANSIBLE_VAULT_PASSWORD_FILE"); file.Value != "" {
-		ring = append(ring, fileKey(c, "", file))
+		ring = append(ring, fileKey(c, "", file, isEncryptOnly(c)))
 	}
 	if cfg.Get("defaults", "ask_vault_pass", "ANSIBLE_ASK_VAULT_PASS").True() && isInteractive() &&
 		!c.Bool("ask-vault-pass") {
@@ -88,19 +88,26 @@ func keyOf(c *cli.Context, id ansiblecfg.Setting, isNew bool) *vault.Key {
 		return promptKey(label, isNew)
 	}
 	id.Value = source
-	return fileKey(c, label, id)
+	return fileKey(c, label, id, isNew)
 }
 
-func fileKey(c *cli.Context, label string, file ansiblecfg.Setting) *vault.Key {
+func fileKey(c *cli.Context, label string, file ansiblecfg.Setting, isNew bool) *vault.Key {
 	from := file.Path()
 	if file.From != "" {
 		from += " (" + file.From + ")"
 	}
-	return vault.NewKey(label, from, func() (string, error) {
+	return vault.NewFileKey(label, from, func() (vault.Password, error) {
 		if err := checkScript(c, file); err != nil {
-			return "", err
+			return vault.Password{}, err
 		}
-		return vault.ReadPassword(c.Context, file.Path(), label)
+		password, err := vault.ReadPassword(c.Context, file.Path(), label)
+		if err != nil {
+			return vault.Password{}, err
+		}
+		if warning := password.Warning(); isNew && warning != "" {
+			warnf(c, "the vault password from %s %s", from, warning)
+		}
+		return password, nil
 	})
 }
 

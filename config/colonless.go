@@ -7,7 +7,6 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"github.com/pgrun/pgrun/internal/base/inputfile"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
@@ -66,7 +65,7 @@ type cursor struct {
 }
 
 func newCursor(text []byte) *cursor {
-	return &cursor{rest: inputfile.TrimBOM(text), line: 1, column: 1}
+	return &cursor{rest: text, line: 1, column: 1}
 }
 
 // advanceTo moves to a node and returns the text from there on.

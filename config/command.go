@@ -71,7 +71,7 @@ const commandTimeout = 30 * time.Second
 func runCommand(ctx context.Context, dir string, argv []string, input []byte, limit int) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	stdout, stderr := &cappedBuffer{limit: limit}, &cappedBuffer{limit: maxSecret}
+	stdout, stderr := &inputfile.Output{Limit: limit}, &inputfile.Output{Limit: maxSecret}
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = dir, bytes.NewReader(input), stdout, stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -89,15 +89,18 @@ func runCommand(ctx context.Context, dir string, argv []string, input []byte, li
 		return "", errors.New("left a process behind that still holds the output open: " +
 			"redirect that process's output (>/dev/null 2>&1)")
 	case errors.As(err, &exit):
-		return "", fmt.Errorf("%w%s", exit, stderrTail(stderr.String()))
+		complaint, _ := stderr.Bytes() // a part of it will do
+		return "", fmt.Errorf("%w%s", exit, stderrTail(string(complaint)))
 	case errors.As(err, &start): // the caller adds the program's name
 		return "", start.Err
 	case err != nil:
 		return "", inputfile.Reason(err)
-	case stdout.cut:
-		return "", fmt.Errorf("printed more than %d KiB", limit>>10)
 	}
-	return stdout.String(), nil
+	output, err := stdout.Bytes()
+	if err != nil {
+		return "", err
+	}
+	return string(inputfile.Decode(output)), nil
 }
 
 // stderrTail returns the last lines of a command's stderr.
@@ -109,19 +112,3 @@ func stderrTail(stderr string) string {
 	lines := strings.Split(strings.TrimSpace(stderr), "\n")
 	return ": " + strings.Join(lines[max(0, len(lines)-limit):], "\n")
 }
-
-// cappedBuffer keeps only the first limit bytes written to it.
-type cappedBuffer struct {
-	kept  bytes.Buffer
-	limit int
-	cut   bool
-}
-
-func (c *cappedBuffer) Write(text []byte) (int, error) {
-	room := min(len(text), c.limit-c.kept.Len())
-	c.cut = c.cut || room < len(text)
-	c.kept.Write(text[:room])
-	return len(text), nil
-}
-
-func (c *cappedBuffer) String() string { return c.kept.String() }

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +11,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/pgrun/pgrun/internal/ansible/vault"
 	"github.com/pgrun/pgrun/internal/base/inputfile"
 	"github.com/pgrun/pgrun/internal/base/spelling"
 )
@@ -129,14 +129,16 @@ func (f *Files) setPos(n *yaml.Node, s *source, line, column int) {
 	n.Line, n.Column, f.nodes[n] = line, column, s
 }
 
+const tooLarge = "%v: split it into a directory of smaller files"
+
 func (f *Files) readInput(path string, p *Problems) ([]byte, bool) {
 	f.mu.Lock()
 	f.opened = append(f.opened, path)
 	f.mu.Unlock()
-	text, err := inputfile.Read(path, inputfile.MaxSize)
+	text, err := vault.ReadFile(path, inputfile.MaxSize)
 	switch {
 	case errors.Is(err, inputfile.ErrLarge):
-		p.Add(Pos{File: path}, "", "%v: split it into a directory of smaller files", err)
+		p.Add(Pos{File: path}, "", tooLarge, err)
 	case err != nil:
 		p.Add(Pos{File: path}, "", "%v%s", err, suggestSibling(path))
 	}
@@ -165,13 +167,11 @@ type Placer func(n *yaml.Node, line, column int) *yaml.Node
 // LoadText reads a file that is not YAML. On failure it returns a nil Placer and adds the reason to p.
 func (f *Files) LoadText(path string, p *Problems) (string, Placer) {
 	text, ok := f.readInput(path, p)
-	s := &source{name: path, text: inputfile.TrimBOM(text), problems: p}
-	if !ok || !f.decryptSource(s, p) || !s.checkEncoding(p) {
+	s := &source{name: path, text: text, problems: p}
+	if !ok || !f.decodeSource(s, p) {
 		return "", nil
 	}
-	if !bytes.Contains(s.text, []byte("\n")) {
-		s.text = bytes.ReplaceAll(s.text, []byte("\r"), []byte("\n"))
-	}
+	s.text = inputfile.UnifyLineEnds(s.text)
 	return string(s.text), f.newPlacer(s)
 }
 

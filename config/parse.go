@@ -19,10 +19,10 @@ const maxAliased = 100_000
 
 // parseSource returns the document's root node with aliases and merge keys resolved, or nil on error.
 func (f *Files) parseSource(s *source, p *Problems) *yaml.Node {
-	if !f.decryptSource(s, p) || !s.checkEncoding(p) {
+	if !f.decodeSource(s, p) {
 		return nil
 	}
-	if estimateNodes(s.text) > maxNodes {
+	if !s.sent && estimateNodes(s.text) > maxNodes { // a section may be merged from several files
 		p.Add(Pos{File: s.name}, "", "holds more than %d values: split it into several files", maxNodes)
 		return nil
 	}

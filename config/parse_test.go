@@ -38,10 +38,8 @@ func TestParseReportsPositionAndFix(t *testing.T) {
 		{"a: 1\r\n\r\n\t\r\nb:\r\n", "f.yml:3:1: a tab"},
 		{"a:\n  b: {}\n  \t# c\n  d: 1\n", "f.yml:3:3: a tab"},
 		{"a:\n\t", "f.yml:2:1: a tab"},
-		{"\xff\xfea\x00:\x00", "f.yml: is UTF-16: save it as UTF-8"},
-		{"\xfe\xff\x00a\x00:", "f.yml: is UTF-16: save it as UTF-8"},
-		{"a\x00:\x00", "f.yml: is UTF-16: save it as UTF-8"},
-		{"\xff\xfe\x00\x00a\x00\x00\x00", "f.yml: is UTF-32: save it as UTF-8"},
+		{"a\x00:\x00", "f.yml:1:2: a NUL byte: this is not a text file, or it needs to be saved as UTF-8"},
+		{"\xff\xfe\x00\x00a\x00\x00\x00", "f.yml:1:1: a NUL byte"},
 		{"a: 1\nb: *x\n", "f.yml:2:4: an alias to an unknown anchor: quote a value that begins with *"},
 		{"a: 1\nb: \"foo\nb: 1\n", "f.yml:2:4: the quote that begins here is not closed: write \" after the value"},
 		{"a: {b: 1\n\nc: 2\n", "f.yml:1:4: the mapping that begins here is not closed: write } after its last value"},
@@ -134,7 +132,7 @@ func TestLoadRejectsNonRegularFiles(t *testing.T) {
 	for path, want := range map[string]string{
 		dir:                               ": is a directory",
 		filepath.Join(dir, "missing.yml"): "missing.yml: there is no such file",
-		large: "large.yml: is larger than 4096 KiB, which is pgrun's size limit for this file: " +
+		large: "large.yml: is larger than 4 MiB, which is pgrun's size limit for this file: " +
 			"split it",
 	} {
 		var files config.Files

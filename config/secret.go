@@ -179,10 +179,7 @@ func commandFault(n *yaml.Node) string {
 // cleanSecret strips what editors and programs add around a secret, such as a final newline, and rejects empty or
 // binary values. pos is the position of the secret's source.
 func cleanSecret(pos Pos, what, value string) (string, error) {
-	if wide := inputfile.WideEncoding([]byte(value)); wide != "" {
-		return "", fmt.Errorf("%s is %s: save it as UTF-8", what, wide)
-	}
-	value, remarks := trimSecret(strings.TrimSuffix(strings.TrimSuffix(value, "\n"), "\r"))
+	value, remarks := trimSecret(value)
 	switch {
 	case value == "":
 		return "", fmt.Errorf("%s is empty", what)
@@ -197,14 +194,14 @@ func cleanSecret(pos Pos, what, value string) (string, error) {
 	return value, nil
 }
 
-// trimSecret strips a byte order mark and trailing empty lines from a secret. It returns warnings about anything that
-// other programs may read differently.
-func trimSecret(value string) (secret string, remarks []string) {
-	// Leading and trailing spaces cause a warning but are kept: they may be part of a password in use.
-	value, marked := strings.CutPrefix(value, inputfile.BOM)
-	if marked {
+// trimSecret decodes a secret, and strips its trailing empty lines. It returns warnings about anything that other
+// programs may read differently.
+func trimSecret(saved string) (secret string, remarks []string) {
+	value := string(inputfile.Decode([]byte(saved)))
+	if value != saved {
 		remarks = append(remarks, "begins with a byte order mark, which pgrun leaves out: save it as UTF-8 without BOM")
 	}
+	value = strings.TrimSuffix(strings.TrimSuffix(value, "\n"), "\r")
 	line, rest, more := strings.Cut(value, "\n")
 	if strings.TrimSpace(rest) != "" {
 		return value, remarks // a multi-line key or certificate, where trailing lines do not matter
@@ -213,6 +210,7 @@ func trimSecret(value string) (secret string, remarks []string) {
 		value = strings.TrimSuffix(line, "\r")
 		remarks = append(remarks, "ends with empty lines, which pgrun leaves out: delete them")
 	}
+	// Leading and trailing spaces cause a warning but are kept: they may be part of a password in use.
 	if strings.TrimSpace(value) != value {
 		remarks = append(remarks, "has a space at its beginning or end, which counts as part of the secret: "+
 			"delete the space, unless it really is part of the password")

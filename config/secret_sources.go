@@ -11,6 +11,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/pgrun/pgrun/internal/ansible/vault"
 	"github.com/pgrun/pgrun/internal/base/inputfile"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/base/yamlnode"
@@ -140,10 +141,14 @@ func (f *Files) fetchStored(ctx context.Context, n *yaml.Node) (string, error) {
 
 // ReadSecret returns the secret in a file, as !file does. It refuses an encrypted file.
 func ReadSecret(path string) (Secret, error) {
-	if isEncrypted(path) {
+	saved, err := vault.ReadFile(path, maxSecret)
+	if err != nil {
+		return Secret{}, fmt.Errorf("the file %s: %w", path, err)
+	}
+	if vault.IsEncrypted(saved) {
 		return Secret{}, fmt.Errorf("the file %s is encrypted: decrypt it first, with pgrun vault decrypt", path)
 	}
-	value, err := secretFile(Pos{}, path)
+	value, err := cleanSecret(Pos{}, "the file "+path, string(saved))
 	return NewSecret(value), err
 }
 
@@ -152,12 +157,4 @@ func ReadSecret(path string) (Secret, error) {
 func SameSecret(stored string, secret Secret) bool {
 	value, err := cleanSecret(Pos{}, "", stored)
 	return stored == secret.Reveal() || err == nil && value == secret.Reveal()
-}
-
-func secretFile(pos Pos, path string) (string, error) {
-	text, err := inputfile.Read(path, maxSecret)
-	if err != nil {
-		return "", fmt.Errorf("the file %s: %w", path, err)
-	}
-	return cleanSecret(pos, "the file "+path, string(text))
 }

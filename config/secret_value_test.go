@@ -30,6 +30,7 @@ func TestSecretFilesAsEditorsSaveThem(t *testing.T) {
 		{"\thunter2", "\thunter2", space},
 		{"hunter2\u00a0\r\n", "hunter2\u00a0", space},
 		{"\ufeffhunter2\n", "hunter2", "/pw begins with a byte order mark, which pgrun leaves out"},
+		{"\xff\xfep\x00w\x00\r\x00\n\x00", "pw", "/pw begins with a byte order mark"},
 		{"hunter2\n\n", "hunter2", "/pw ends with empty lines, which pgrun leaves out"},
 		{"hunter2\r\n \r\n\r\n", "hunter2", "/pw ends with empty lines"},
 		{"BEGIN\nEND\n\n", "BEGIN\nEND\n", ""},
@@ -53,8 +54,8 @@ func TestSecretFilesAsEditorsSaveThem(t *testing.T) {
 
 func TestSecretFilesThatHaveNoSecret(t *testing.T) {
 	for content, want := range map[string]string{
-		"\xff\xfep\x00w\x00": "/pw is UTF-16: save it as UTF-8",
-		"\ufeff\r\n\r\n":     "/pw is empty",
+		"p\x00w\x00":     "/pw is not text: a secret must be UTF-8",
+		"\ufeff\r\n\r\n": "/pw is empty",
 	} {
 		_, _, err := secretIn(t, content)
 		if err == nil {

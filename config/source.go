@@ -63,13 +63,9 @@ func (s *source) hasYAMLName() bool {
 // checkEncoding reports whether the text is UTF-8 without NUL bytes, and adds a problem if it is not.
 func (s *source) checkEncoding(p *Problems) bool {
 	text := s.text
-	if wide := inputfile.WideEncoding(text); wide != "" {
-		p.Add(Pos{File: s.name}, "", "is %s: save it as UTF-8", wide)
-		return false
-	}
 	if at := bytes.IndexByte(text, 0); at >= 0 {
 		s.closed = true
-		p.Add(s.posAt(at), "", "a NUL byte: this is not a text file")
+		p.Add(s.posAt(at), "", inputfile.NULByte)
 		return false
 	}
 	if utf8.Valid(text) {

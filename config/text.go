@@ -40,7 +40,7 @@ func (d *decoder) decodeText(n *yaml.Node, out reflect.Value, path string) {
 // isPublic reports whether a file contains only certificates, which anyone may read.
 func isPublic(path string) bool {
 	text, err := inputfile.Read(path, maxSecret)
-	text = inputfile.TrimBOM(text)
+	text = inputfile.Decode(text)
 	return err == nil && strings.HasPrefix(string(text), "-----BEGIN CERTIFICATE-----") && !strings.Contains(string(text), "PRIVATE KEY")
 }
 

@@ -19,8 +19,6 @@ import (
 	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
-const maxPlain = 512 << 20
-
 // lockedError is the reason why data cannot be decrypted.
 type lockedError struct{ reason error }
 
@@ -53,7 +51,7 @@ func (f *Files) ReadPlain(path string) (content []byte, vaulted bool, err error)
 	if _, err := os.Stat(path); err != nil {
 		return nil, false, err // callers look for fs.ErrNotExist
 	}
-	if content, err = inputfile.Read(path, maxPlain); err != nil {
+	if content, err = inputfile.Read(path, vault.MaxFile); err != nil {
 		return nil, false, fmt.Errorf("%s: %w", path, err)
 	}
 	if !vault.IsEncrypted(content) {
@@ -89,18 +87,22 @@ func (f *Files) decryptData(text []byte) ([]byte, error) {
 	return plain, nil
 }
 
-// decryptSource decrypts a source in place if it is encrypted. It returns false if decryption fails.
-func (f *Files) decryptSource(s *source, p *Problems) bool {
-	if !vault.IsEncrypted(s.text) {
-		return true
+// decodeSource replaces the bytes of a source with their text, decrypted if need be. It returns false on failure.
+func (f *Files) decodeSource(s *source, p *Problems) bool {
+	if vault.IsEncrypted(s.text) {
+		plain, err := f.decryptData(s.text)
+		if err != nil {
+			p.Add(Pos{File: s.name}, "", "%v", err)
+			return false
+		}
+		if err := inputfile.CheckSize(int64(len(plain)), inputfile.MaxSize); err != nil {
+			p.Add(Pos{File: s.name}, "", tooLarge, err)
+			return false
+		}
+		s.text, s.vaulted = plain, true
 	}
-	plain, err := f.decryptData(s.text)
-	if err != nil {
-		p.Add(Pos{File: s.name}, "", "%v", err)
-		return false
-	}
-	s.text, s.vaulted = plain, true
-	return true
+	s.text = inputfile.Decode(s.text)
+	return s.checkEncoding(p)
 }
 
 // fetchVault decrypts a !vault value. Like Ansible, it does not trim the result.
@@ -120,14 +122,19 @@ func (f *Files) fetchFile(pos Pos, path string) (string, error) {
 	if isAbsentSecret(path) {
 		return "", &absentError{path}
 	}
-	if !isEncrypted(path) {
-		return secretFile(pos, path)
-	}
-	plain, _, err := f.ReadPlain(path)
+	saved, err := vault.ReadFile(path, maxSecret)
 	if err != nil {
-		return "", fmt.Errorf("the file %w", err)
+		return "", fmt.Errorf("the file %s: %w", path, err)
 	}
-	return cleanSecret(pos, "the file "+path, string(plain))
+	if vault.IsEncrypted(saved) {
+		if saved, err = f.decryptData(saved); err != nil {
+			return "", fmt.Errorf("the file %s %w", path, err)
+		}
+	}
+	if err := inputfile.CheckSize(int64(len(saved)), maxSecret); err != nil {
+		return "", fmt.Errorf("the file %s: %w", path, err)
+	}
+	return cleanSecret(pos, "the file "+path, string(saved))
 }
 
 // isEncrypted reports whether a secret's file is encrypted. It does not read a pipe, because a pipe can be read only
@@ -136,7 +143,7 @@ func isEncrypted(path string) bool {
 	if info, _ := os.Stat(path); info == nil || !info.Mode().IsRegular() {
 		return false
 	}
-	text, _ := inputfile.Read(path, inputfile.MaxSize) // the error is reported when the secret is read
+	text, _ := vault.ReadFile(path, maxSecret) // the error is reported when the secret is read
 	return vault.IsEncrypted(text)
 }
 

@@ -13,6 +13,8 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/vault"
+	"github.com/pgrun/pgrun/internal/base/inputfile"
+	"github.com/pgrun/pgrun/internal/base/inputfile/inputtest"
 	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
@@ -124,5 +126,32 @@ func TestEncryptedFilesThatAreNoYAML(t *testing.T) {
 	}
 	if _, err := config.ReadSecret(path); err == nil {
 		t.Error("the encrypted text is taken for the secret")
+	}
+}
+
+func TestSizeLimitsCountTheDecryptedText(t *testing.T) {
+	load := func(size int) string {
+		text := encryptText(t, "a: "+strings.Repeat("x", size-3))
+		var problems config.Problems
+		filesWith("right").Load(filepath.Join(writeFiles(t, map[string]string{"v": string(text)}), "v"), &problems)
+		return fmt.Sprint(problems.Err())
+	}
+	if got := load(inputfile.MaxSize); got != "<nil>" {
+		t.Error(got)
+	}
+	if got := load(inputfile.MaxSize + 1); !strings.Contains(got, "is larger than 4 MiB") {
+		t.Error(got)
+	}
+}
+
+func TestEncryptedFilesAsEditorsSaveThem(t *testing.T) {
+	for name, saved := range inputtest.Forms("a: größe\n") {
+		for _, text := range []string{saved, inputtest.Forms(string(encryptText(t, saved)))[name]} {
+			var problems config.Problems
+			_, a := yamlnode.Get(filesWith("right").Parse("v.yml", []byte(text), &problems), "a")
+			if a == nil || a.Value != "größe" {
+				t.Errorf("%s: %v, %v", name, a, problems.Err())
+			}
+		}
 	}
 }

@@ -154,7 +154,7 @@ func (l *loader) otherThanYAML(path string, info os.FileInfo, named bool) Source
 	if head := headOf(path); bytes.HasPrefix(head, []byte("#!")) || executable && isBinary(head) {
 		return script{path: path, executable: executable, check: l.checkScript}
 	}
-	text, err := inputfile.ReadText(path)
+	text, err := vault.ReadFile(path, inputfile.MaxSize)
 	if vault.IsEncrypted(text) {
 		text, _, err = l.inv.Files.ReadPlain(path)
 	}
@@ -162,7 +162,8 @@ func (l *loader) otherThanYAML(path string, info os.FileInfo, named bool) Source
 		return nil // the error is reported when the file is read as YAML
 	}
 	end := filepath.Ext(path)
-	if isINI(string(text), end == ".ini" || named && !slices.Contains([]string{".yml", ".yaml", ".json"}, end)) {
+	likely := end == ".ini" || named && !slices.Contains([]string{".yml", ".yaml", ".json"}, end)
+	if isINI(string(inputfile.Decode(text)), likely) {
 		return iniFile(path)
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/inputfile/inputtest"
 	"github.com/pgrun/pgrun/inventory"
 )
 
@@ -43,6 +44,25 @@ func TestACommaDoesNotCutAConnectionVariable(t *testing.T) {
 		inventory.Parse("i.yml", []byte(text), &problems).CheckKeys(nil, &problems)
 		if got := fmt.Sprint(problems.Err()); !strings.HasPrefix(got, want) {
 			t.Errorf("%s: %s, want %s", text, got, want)
+		}
+	}
+}
+
+func TestInventoriesAsEditorsSaveThem(t *testing.T) {
+	for _, text := range []string{
+		"[postgres]\ndb1 ansible_host=10.0.0.1\n",
+		"postgres:\n  hosts:\n    db1: {ansible_host: 10.0.0.1}\n",
+		`{"postgres": {"hosts": {"db1": {"ansible_host": "10.0.0.1"}}}}`,
+	} {
+		forms := inputtest.Forms(text)
+		forms["CR"] = strings.ReplaceAll("# hosts\n"+text, "\n", "\r") + "\n"
+		for name, saved := range forms {
+			var problems config.Problems
+			path := filepath.Join(writeFiles(t, map[string]string{"hosts": saved}), "hosts")
+			h := inventory.Load([]string{path}, nil, &problems).Host("db1")
+			if h == nil || fmt.Sprint(h.Groups, h.LoginAddress()) != "[postgres] 10.0.0.1" {
+				t.Errorf("%s of %q: %+v, %v", name, text, h, problems.Err())
+			}
 		}
 	}
 }

@@ -212,7 +212,7 @@ func (i *Inventory) Limit(pattern string) ([]*Host, error) {
 			return nil, fmt.Errorf("limit %q: %s: %w", pattern, path, err)
 		}
 		before := len(all)
-		for line := range strings.Lines(string(text)) {
+		for line := range strings.Lines(string(inputfile.UnifyLineEnds(text))) {
 			if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
 				all = append(all, splitTerms(line)...)
 			}

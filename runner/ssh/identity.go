@@ -49,7 +49,7 @@ func (i *identities) load(path string) *identity {
 
 func (i *identities) readKeyFile(path string) *identity {
 	id := &identity{path: path}
-	text, err := openssh.ReadFile(path, maxKeySize)
+	text, err := openssh.ReadText(path, maxKeySize)
 	if err != nil {
 		id.err = fmt.Errorf("private key: %w", err)
 		return id
@@ -79,7 +79,7 @@ func (i *identities) readKeyFile(path string) *identity {
 
 // certSigner returns a signer that uses the certificate in <path>-cert.pub, or nil if there is no usable one.
 func (i *identities) certSigner(path string, signer ssh.Signer) ssh.Signer {
-	text, err := openssh.ReadFile(path+"-cert.pub", maxKeySize)
+	text, err := openssh.ReadText(path+"-cert.pub", maxKeySize)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -99,7 +99,7 @@ func (i *identities) certSigner(path string, signer ssh.Signer) ssh.Signer {
 }
 
 func publicBeside(path string) ssh.PublicKey {
-	text, err := openssh.ReadFile(path+".pub", maxKeySize)
+	text, err := openssh.ReadText(path+".pub", maxKeySize)
 	if err != nil {
 		return nil
 	}

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/sys/unix"
 
+	"github.com/pgrun/pgrun/internal/base/inputfile"
 	"github.com/pgrun/pgrun/internal/run/openssh"
 )
 
@@ -38,7 +39,7 @@ func readKnownHosts(files []string, warn func(string, ...any)) (db *skeema.HostK
 		if err != nil {
 			return nil, nil, unreachableError("make the file readable", "known_hosts: %w", err)
 		}
-		cleaned, err := blankInvalidLines(path, text, warn)
+		cleaned, err := blankInvalidLines(path, inputfile.UnifyLineEnds(inputfile.Decode(text)), warn)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -132,7 +133,6 @@ func (h *hostKeys) acceptKey(t *openssh.Target, remote net.Addr, key ssh.PublicK
 		return unreachableError("set UserKnownHostsFile to a file named known_hosts, or add the key yourself",
 			"cannot save the host key of %s: %w", t.KeyName, err)
 	}
-	// Connections to known hosts do not wait for this lock.
 	h.accepting.Lock()
 	defer h.accepting.Unlock()
 	file, err := h.openLocked()
@@ -244,15 +244,20 @@ func checkKnownHostsFile(path string) error {
 	if err != nil { // the file does not exist yet
 		resolved = path
 	}
-	switch name := filepath.Base(resolved); {
-	case strings.HasPrefix(name, "authorized_keys"):
+	name := filepath.Base(resolved)
+	if strings.HasPrefix(name, "authorized_keys") {
 		return fmt.Errorf("%s lists who may log in and is not a known_hosts file", path)
-	case strings.HasPrefix(name, "known_hosts"):
-		return nil
 	}
-	text, err := openssh.ReadFile(path, maxKnownHosts)
+	saved, err := openssh.ReadFile(path, maxKnownHosts)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
+	}
+	text := inputfile.Decode(saved)
+	if !bytes.HasSuffix(saved, text) { // a line in UTF-8 would damage the file
+		return fmt.Errorf("%s is UTF-16, and needs to be saved as UTF-8", path)
+	}
+	if strings.HasPrefix(name, "known_hosts") {
+		return nil
 	}
 	if len(bytes.TrimSpace(text)) == 0 {
 		return fmt.Errorf("%s is missing or empty, and pgrun starts a new file of host keys only if its name begins with "+

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/inputfile/inputtest"
 	"github.com/pgrun/pgrun/internal/run/openssh"
 )
 
@@ -78,4 +79,27 @@ func TestKnownHostsThatAnotherProgramKeepsLocked(t *testing.T) {
 		t.Fatal(err)
 	}
 	client.Close()
+}
+
+func TestKnownHostsAsEditorsSaveThem(t *testing.T) {
+	s := newServer(t)
+	file := s.known(s.hostKey.PublicKey())
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, saved := range inputtest.Forms(string(text)) {
+		if err := os.WriteFile(file, []byte(saved), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		d := s.dialer(func(o *Options, _ *openssh.Machine, _ *limits) { o.KnownHostsFiles = []string{file} })
+		client, err := d.Open(t.Context(), s.connection(), "db1")
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		client.Close()
+		if err := checkKnownHostsFile(file); (err != nil) != strings.HasPrefix(name, "UTF-16") {
+			t.Errorf("%s: adding a key: %v", name, err)
+		}
+	}
 }

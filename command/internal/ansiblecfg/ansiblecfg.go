@@ -49,7 +49,7 @@ func Load() Config {
 			continue
 		}
 		c.path = path
-		c.parse(string(text))
+		c.parse(string(inputfile.UnifyLineEnds(text)))
 		break
 	}
 	return c

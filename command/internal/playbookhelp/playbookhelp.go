@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/inputfile"
 	"github.com/pgrun/pgrun/internal/playbookinfo"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
@@ -51,7 +52,7 @@ func ReadHeader(book *playbooks.Playbook) playbookinfo.Header {
 		return playbookinfo.ParseHeader(book.Path, text)
 	}
 	text, _ := readStart(book.Path) // the loader reports what is wrong with the file
-	return playbookinfo.ParseHeader(book.Path, text)
+	return playbookinfo.ParseHeader(book.Path, inputfile.UnifyLineEnds(inputfile.Decode(text)))
 }
 
 // readStart returns the start of a regular file. A pipe would block.

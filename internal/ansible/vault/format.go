@@ -2,6 +2,7 @@
 package vault
 
 import (
+	"bufio"
 	"bytes"
 	"crypto/aes"
 	"crypto/cipher"
@@ -12,16 +13,31 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
+	"unicode"
+
+	"golang.org/x/text/runes"
+	"golang.org/x/text/transform"
+
+	"github.com/pgrun/pgrun/internal/base/inputfile"
 )
 
 // DefaultLabel is the vault id of a password that was given without one. It is not written to the header.
 const DefaultLabel = "default"
 
 const (
+	// MaxFile limits a file that is read whole, such as a vault.
+	MaxFile = 512 << 20
+	// MaxPlain limits what is encrypted, so that its vault is within MaxFile.
+	MaxPlain = 100 << 20
+	// maxGrowth bounds how much larger a vault is than its content. It has four digits for each byte, and line ends.
+	maxGrowth = 5
+)
+
+const (
 	magic      = "$ANSIBLE_VAULT;"
-	bom        = "\ufeff"
 	keySize    = 32
 	iterations = 10000
 	lineWidth  = 80
@@ -34,7 +50,18 @@ var (
 
 // IsEncrypted reports whether text starts with the ansible-vault header.
 func IsEncrypted(text []byte) bool {
-	return bytes.HasPrefix(bytes.TrimPrefix(text, []byte(bom)), []byte(magic))
+	start := text[:min(len(text), 4*len(magic))]
+	return bytes.HasPrefix(inputfile.Decode(start), []byte(magic))
+}
+
+// ReadFile reads a file of at most limit bytes, or a vault that is large enough for as many. It does not decrypt. Its
+// errors do not include the path.
+func ReadFile(path string, limit int64) ([]byte, error) {
+	saved, err := inputfile.Read(path, maxGrowth*limit)
+	if errors.Is(err, inputfile.ErrLarge) || int64(len(saved)) > limit && !IsEncrypted(saved) {
+		return nil, inputfile.CheckSize(limit+1, limit)
+	}
+	return saved, err
 }
 
 // envelope holds the parsed parts of a vault.
@@ -46,19 +73,20 @@ type envelope struct {
 // parseEnvelope parses a vault. The body after the header is hex-encoded. Decoded, it consists of three lines, each
 // hex-encoded again: salt, HMAC and data.
 func parseEnvelope(text []byte) (envelope, error) {
-	header, body, _ := strings.Cut(strings.TrimPrefix(string(text), bom), "\n")
+	body := bufio.NewReader(inputfile.NewDecoder(text))
+	header, _ := body.ReadString('\n') // a vault that ends here counts as damaged
 	fields := strings.Split(strings.TrimSpace(header), ";")
 	if len(fields) < 3 || fields[1] != "1.1" && fields[1] != "1.2" || fields[2] != "AES256" {
 		return envelope{}, errors.New("the first line is not a vault header of format 1.1 or 1.2, such as " +
 			magic + "1.1;AES256")
 	}
-	inner, err := hex.DecodeString(strings.Join(strings.Fields(body), ""))
+	inner, err := decodeBody(body, len(text)/2)
 	if err != nil {
 		return envelope{}, errDamaged
 	}
 	var parts [][]byte
-	for line := range strings.SplitSeq(string(inner), "\n") {
-		part, err := hex.DecodeString(line)
+	for _, line := range bytes.SplitN(inner, []byte("\n"), 3) {
+		part, err := hex.AppendDecode(nil, line)
 		if err != nil {
 			return envelope{}, errDamaged
 		}
@@ -72,6 +100,13 @@ func parseEnvelope(text []byte) (envelope, error) {
 		e.label = fields[3]
 	}
 	return e, nil
+}
+
+// decodeBody decodes hex digits and skips white space. The result has at most size bytes.
+func decodeBody(body io.Reader, size int) ([]byte, error) {
+	inner := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead))
+	_, err := inner.ReadFrom(hex.NewDecoder(transform.NewReader(body, runes.Remove(runes.Predicate(unicode.IsSpace)))))
+	return inner.Bytes(), err
 }
 
 // Label returns the vault id from the header of a vault.
@@ -132,6 +167,9 @@ func encryptWithSalt(plain []byte, password, label string, salt []byte) ([]byte,
 	if strings.ContainsAny(label, ";\r\n") {
 		return nil, fmt.Errorf("the vault id %q contains a semicolon or a line break: choose another", label)
 	}
+	if err := inputfile.CheckSize(int64(len(plain)), MaxPlain); err != nil {
+		return nil, fmt.Errorf("the content %w", err)
+	}
 	k, err := deriveKeys(password, salt)
 	if err != nil {
 		return nil, err
@@ -143,9 +181,30 @@ func encryptWithSalt(plain []byte, password, label string, salt []byte) ([]byte,
 	if label != "" && label != DefaultLabel {
 		text = []byte(magic + "1.2;AES256;" + label + "\n")
 	}
-	body := hex.AppendEncode(nil, fmt.Appendf(nil, "%x\n%x\n%x", salt, k.computeMAC(data), data))
-	for line := range slices.Chunk(body, lineWidth) {
-		text = append(append(text, line...), '\n')
+	// The body is written piece by piece, because it is four times as large as the data.
+	const overhead = 512 // for the salt and the HMAC
+	out := &lineWriter{text: slices.Grow(text, 4*len(data)+4*len(data)/lineWidth+overhead)}
+	body := hex.NewEncoder(out)
+	fmt.Fprintf(body, "%x\n%x\n", salt, k.computeMAC(data))
+	if _, err := hex.NewEncoder(body).Write(data); err != nil {
+		return nil, err
 	}
-	return text, nil
+	return append(out.text, '\n'), nil
+}
+
+// lineWriter appends to a text in lines of lineWidth. It leaves the last line open.
+type lineWriter struct {
+	text   []byte
+	column int
+}
+
+func (w *lineWriter) Write(digits []byte) (int, error) {
+	for _, digit := range digits {
+		if w.column == lineWidth {
+			w.text, w.column = append(w.text, '\n'), 0
+		}
+		w.text = append(w.text, digit)
+		w.column++
+	}
+	return len(digits), nil
 }

@@ -16,22 +16,35 @@ var ErrNoPassword = errors.New("no vault password is given: add --ask-vault-pass
 type Key struct {
 	Label string
 	From  string // for messages: a file, or "the prompt"
-	// Password reads the password on the first call and caches the result.
-	Password func() (string, error)
+	read  func() (Password, error)
 }
 
 // NewKey returns a key whose password is read when it is first needed.
 func NewKey(label, from string, read func() (string, error)) *Key {
-	return &Key{Label: cmp.Or(label, DefaultLabel), From: from, Password: sync.OnceValues(func() (string, error) {
+	return NewFileKey(label, from, func() (Password, error) {
+		text, err := read()
+		return Password{text, text}, err
+	})
+}
+
+// NewFileKey is like NewKey for the result of ReadPassword.
+func NewFileKey(label, from string, read func() (Password, error)) *Key {
+	return &Key{Label: cmp.Or(label, DefaultLabel), From: from, read: sync.OnceValues(func() (Password, error) {
 		password, err := read()
 		if err != nil {
-			return "", fmt.Errorf("the vault password from %s cannot be read: %w", from, err)
+			return Password{}, fmt.Errorf("the vault password from %s cannot be read: %w", from, err)
 		}
-		if password == "" {
-			return "", fmt.Errorf("the vault password from %s is empty", from)
+		if password.Text == "" {
+			return Password{}, fmt.Errorf("the vault password from %s is empty", from)
 		}
 		return password, nil
 	})}
+}
+
+// Password reads the password on the first call and caches the result.
+func (k *Key) Password() (string, error) {
+	password, err := k.read()
+	return password.Text, err
 }
 
 // Encrypt encrypts plain with the key's password and vault id.
@@ -65,13 +78,15 @@ func (r Keyring) Open(text []byte) ([]byte, *Key, error) {
 	}
 	var tried, unread []string
 	for _, key := range r.withLabelFirst(e.label) {
-		password, err := key.Password()
+		password, err := key.read()
 		if err != nil {
 			unread = append(unread, err.Error())
 			continue
 		}
-		if plain, err := e.decrypt(password); !errors.Is(err, errWrongPassword) {
-			return plain, key, err
+		for _, form := range slices.Compact([]string{password.Text, password.AsSaved}) {
+			if plain, err := e.decrypt(form); !errors.Is(err, errWrongPassword) {
+				return plain, NewKey(key.Label, key.From, func() (string, error) { return form, nil }), err
+			}
 		}
 		tried = append(tried, key.From)
 	}

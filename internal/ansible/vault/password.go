@@ -10,8 +10,11 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"golang.org/x/term"
+
+	"github.com/pgrun/pgrun/internal/base/inputfile"
 )
 
 const (
@@ -28,25 +31,49 @@ func IsScript(path string) bool {
 	return err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0
 }
 
+// Password is the content of a password file, or the output of a script.
+type Password struct {
+	Text string
+	// AsSaved is the password as ansible-vault and pgrun 0.7.0 take it, with any byte order mark. Their vaults need it.
+	AsSaved string
+}
+
+func newPassword(saved []byte, around string) Password {
+	return Password{strings.Trim(string(inputfile.Decode(saved)), around), strings.Trim(string(saved), around)}
+}
+
+// Warning says why a vault with this password may not open elsewhere. It is usually "".
+func (p Password) Warning() string {
+	switch {
+	case p.Text != p.AsSaved:
+		return "begins with a byte order mark, which pgrun leaves out and ansible-vault does not: " +
+			"save it as UTF-8 without BOM"
+	case !utf8.ValidString(p.Text) || strings.ContainsRune(p.Text, 0):
+		return "is not UTF-8 text, so only the same bytes will open the vault, and no typed password"
+	}
+	return ""
+}
+
 // ReadPassword returns the content of a password file, or its output if it is executable. A script whose name ends in
 // -client receives the vault id as an argument.
-func ReadPassword(ctx context.Context, path, label string) (string, error) {
+func ReadPassword(ctx context.Context, path, label string) (Password, error) {
 	if IsScript(path) {
-		return runScript(ctx, path, label)
+		output, err := runScript(ctx, path, label)
+		return newPassword(output, "\r\n"), err
 	}
 	file, err := os.Open(path)
 	if err != nil {
-		return "", errors.Unwrap(err) // the caller adds the file name
+		return Password{}, errors.Unwrap(err) // the caller adds the file name
 	}
 	defer file.Close()
-	text, err := io.ReadAll(io.LimitReader(file, maxPasswordSize))
-	return strings.Trim(string(text), blanks), err
+	saved, err := inputfile.ReadAll(file, maxPasswordSize)
+	return newPassword(saved, blanks), err
 }
 
-func runScript(ctx context.Context, path, label string) (string, error) {
+func runScript(ctx context.Context, path, label string) ([]byte, error) {
 	program, err := filepath.Abs(path) // prevents a PATH lookup of a bare name
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	var args []string
 	if label != "" && strings.HasSuffix(strings.TrimSuffix(path, filepath.Ext(path)), "-client") {
@@ -56,17 +83,19 @@ func runScript(ctx context.Context, path, label string) (string, error) {
 	defer cancel()
 	script := exec.CommandContext(ctx, program, args...)
 	script.Stdin, script.Stderr, script.WaitDelay = os.Stdin, os.Stderr, time.Second // it may prompt for a passphrase
-	out, err := script.Output()
+	output := &inputfile.Output{Limit: maxPasswordSize}
+	script.Stdout = output
+	err = script.Run()
 	var exit *exec.ExitError
 	switch {
 	case ctx.Err() != nil:
-		return "", fmt.Errorf("the script timed out after %s", scriptTimeout)
+		return nil, fmt.Errorf("the script timed out after %s", scriptTimeout)
 	case errors.As(err, &exit):
-		return "", fmt.Errorf("the script failed: %w", err)
+		return nil, fmt.Errorf("the script failed: %w", err)
 	case err != nil && !errors.Is(err, exec.ErrWaitDelay): // an agent started by the script may keep stdout open
-		return "", fmt.Errorf("the file is executable, so it was run as a script (use chmod -x to prevent that): %w", err)
+		return nil, fmt.Errorf("the file is executable, so it was run as a script (use chmod -x to prevent that): %w", err)
 	}
-	return strings.Trim(string(out), "\r\n"), nil
+	return output.Bytes()
 }
 
 // Ask prompts for a password on the terminal, with echo off. Without a terminal it reads a line from stdin.
@@ -112,5 +141,5 @@ func readLine(in io.Reader) (string, error) {
 	if len(line) == 0 {
 		return "", errors.New("there is no terminal to prompt on: use --vault-password-file FILE")
 	}
-	return strings.Trim(string(line), blanks), nil
+	return newPassword(line, blanks).Text, nil
 }

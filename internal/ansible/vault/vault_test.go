@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/pgrun/pgrun/internal/base/inputfile/inputtest"
 )
 
 // readGolden returns a file that was encrypted by ansible-vault.
@@ -31,7 +33,7 @@ func TestMatchesAnsibleVault(t *testing.T) {
 		{"empty", "", "correct horse", ""},
 	} {
 		text := readGolden(t, c.name)
-		for _, saved := range []string{string(text), bom + strings.ReplaceAll(string(text), "\n", "\r\n")} {
+		for _, saved := range inputtest.Forms(string(text)) {
 			plain, err := Keyring{fixedKey("other", c.password)}.Decrypt([]byte(saved))
 			if err != nil {
 				t.Fatalf("%s: %v", c.name, err)
@@ -113,8 +115,48 @@ func TestPasswordFilesAndScripts(t *testing.T) {
 		if err := os.WriteFile(path, []byte(c.text), c.mode); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := ReadPassword(t.Context(), path, "prod"); got+errorText(err) != c.want {
+		if got, err := ReadPassword(t.Context(), path, "prod"); got.Text+errorText(err) != c.want {
 			t.Errorf("%s: %q, %v", c.name, got, err)
 		}
+	}
+}
+
+// A vault that was encrypted with the mark as a part of the password still opens, and keeps that password.
+func TestPasswordFilesAsEditorsSaveThem(t *testing.T) {
+	for name, saved := range inputtest.Forms("größe\n") {
+		path := filepath.Join(t.TempDir(), "pw")
+		if err := os.WriteFile(path, []byte(saved), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		key := NewFileKey("", path, func() (Password, error) { return ReadPassword(t.Context(), path, "") })
+		if got, err := key.Password(); got != "größe" {
+			t.Errorf("%s: %q, %v", name, got, err)
+		}
+		former := strings.Trim(saved, blanks)
+		stored, err := Encrypt([]byte("x"), former, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, opener, err := Keyring{key}.Open(stored)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		if got, _ := opener.Password(); got != former {
+			t.Errorf("%s: opened by %q", name, got)
+		}
+	}
+}
+
+func TestWhatIsEncryptedCanBeRead(t *testing.T) {
+	const limit = 64 << 10
+	text, err := Encrypt(make([]byte, limit), "pw", "prod")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if size := len(inputtest.Forms(string(text))["BOM and CRLF"]); size > maxGrowth*limit {
+		t.Errorf("a vault of %d bytes has %d", limit, size)
+	}
+	if maxGrowth*MaxPlain > MaxFile {
+		t.Error("the largest vault cannot be read")
 	}
 }

@@ -30,23 +30,13 @@ func Absolute(dir, path string) string {
 // MaxSize is the size limit of a YAML file. Even inventories with thousands of hosts are smaller.
 const MaxSize = 4 << 20
 
-// ReadText reads a text file and strips any byte order mark. The size limit is the same as for YAML files. Errors do
-// not include the path.
-func ReadText(path string) ([]byte, error) {
-	text, err := Read(path, MaxSize)
-	if wide := WideEncoding(text); wide != "" {
-		return nil, fmt.Errorf("is %s: save it as UTF-8", wide)
-	}
-	return TrimBOM(text), err
-}
-
 // pipeTimeout is as long as the timeout of a !command.
 const pipeTimeout = 30 * time.Second
 
 // ErrLarge is wrapped in the error for a file that exceeds its limit.
 var ErrLarge = errors.New("which is pgrun's size limit for this file")
 
-// Read reads a file of at most limit bytes. Its errors do not include the path.
+// Read reads the bytes of a file, at most limit. Its errors do not include the path.
 func Read(path string, limit int64) ([]byte, error) {
 	// Without O_NONBLOCK, opening a pipe with no writer would block.
 	file, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
@@ -57,14 +47,60 @@ func Read(path string, limit int64) ([]byte, error) {
 	if err := checkReadable(file); err != nil {
 		return nil, err
 	}
-	text, err := io.ReadAll(io.LimitReader(file, limit+1))
-	if err != nil {
+	return ReadAll(file, limit)
+}
+
+// ReadAll is like Read for a file that is open, and may be of any kind.
+func ReadAll(file *os.File, limit int64) ([]byte, error) {
+	var size int64
+	if info, _ := file.Stat(); info != nil && info.Mode().IsRegular() {
+		size = info.Size()
+	}
+	if err := CheckSize(size, limit); err != nil {
+		return nil, err
+	}
+	content := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead))
+	if _, err := content.ReadFrom(io.LimitReader(file, limit+1)); err != nil {
 		return nil, Reason(err)
 	}
-	if int64(len(text)) > limit {
-		return nil, fmt.Errorf("is larger than %d KiB, %w", limit>>10, ErrLarge)
+	if err := CheckSize(int64(content.Len()), limit); err != nil {
+		return nil, err
 	}
-	return text, nil
+	return content.Bytes(), nil
+}
+
+// CheckSize returns an error that wraps ErrLarge if size exceeds limit, which is a whole number of KiB.
+func CheckSize(size, limit int64) error {
+	switch {
+	case size <= limit:
+		return nil
+	case limit%(1<<20) == 0:
+		return fmt.Errorf("is larger than %d MiB, %w", limit>>20, ErrLarge)
+	}
+	return fmt.Errorf("is larger than %d KiB, %w", limit>>10, ErrLarge)
+}
+
+// Output keeps the first Limit bytes that a program prints.
+type Output struct {
+	Limit int
+	kept  bytes.Buffer
+	isCut bool
+}
+
+// Write implements io.Writer. It never fails, so that the program ends with its own exit code.
+func (o *Output) Write(text []byte) (int, error) {
+	room := min(len(text), o.Limit-o.kept.Len())
+	o.isCut = o.isCut || room < len(text)
+	o.kept.Write(text[:room])
+	return len(text), nil
+}
+
+// Bytes returns what was kept, and an error if the program has printed more.
+func (o *Output) Bytes() ([]byte, error) {
+	if o.isCut {
+		return o.kept.Bytes(), fmt.Errorf("printed more than %d KiB", o.Limit>>10)
+	}
+	return o.kept.Bytes(), nil
 }
 
 // checkReadable rejects files that are not regular, except the pipe of a shell's <(command).
@@ -93,27 +129,4 @@ func Reason(err error) error {
 		return at.Err
 	}
 	return err
-}
-
-// BOM is the byte order mark that Windows programs write at the start of UTF-8 files.
-const BOM = "\ufeff"
-
-// TrimBOM removes a leading byte order mark.
-func TrimBOM(text []byte) []byte { return bytes.TrimPrefix(text, []byte(BOM)) }
-
-// WideEncoding returns "UTF-16" or "UTF-32" if the text has that encoding, and "" otherwise. Without a byte order mark,
-// it assumes that the first two characters are ASCII.
-func WideEncoding(text []byte) string {
-	begins := func(mark string) bool { return bytes.HasPrefix(text, []byte(mark)) }
-	ascii := func(character, zero byte) bool { return zero == 0 && character >= '\t' && character <= '~' }
-	switch {
-	case begins("\xff\xfe\x00\x00"), begins("\x00\x00\xfe\xff"):
-		return "UTF-32"
-	case begins("\xff\xfe"), begins("\xfe\xff"):
-		return "UTF-16"
-	case len(text) < 4:
-	case ascii(text[0], text[1]) && ascii(text[2], text[3]), ascii(text[1], text[0]) && ascii(text[3], text[2]):
-		return "UTF-16"
-	}
-	return ""
 }

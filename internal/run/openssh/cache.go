@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"unicode/utf8"
 )
 
 // Cache holds parsed ssh_config files, which apply to every host of a run. Without a Cache they are read again for each
@@ -57,7 +58,7 @@ func (c *Cache) fileLines(path string) ([]configLine, error) {
 }
 
 func readLines(path string) ([]configLine, error) {
-	text, err := ReadFile(path, maxConfigSize)
+	text, err := ReadText(path, maxConfigSize)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -67,7 +68,13 @@ func readLines(path string) ([]configLine, error) {
 	var lines []configLine
 	for number, text := range strings.Split(string(text), "\n") {
 		line := configLine{path: path, where: fmt.Sprintf("%s:%d", path, number+1)}
-		if line.key, line.values, line.err = parseLine(text); line.key != "" || line.err != nil {
+		line.key, line.values, line.err = parseLine(text)
+		// Unknown keywords are ignored. If this one was meant as Host, its block would apply to the wrong hosts.
+		if at := strings.IndexFunc(line.key, func(r rune) bool { return r < ' ' || r > '~' }); at >= 0 {
+			odd, _ := utf8.DecodeRuneInString(line.key[at:])
+			return nil, fmt.Errorf("ssh config: %s: the keyword has the character %U: type the line again", line.where, odd)
+		}
+		if line.key != "" || line.err != nil {
 			lines = append(lines, line)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/inputfile"
 	"github.com/pgrun/pgrun/internal/base/lists"
 )
 
@@ -66,4 +67,17 @@ func ReadFile(path string, size int64) ([]byte, error) {
 		return nil, fmt.Errorf("%s is larger than %d bytes", path, size)
 	}
 	return os.ReadFile(path)
+}
+
+// ReadText is like ReadFile, but returns the decoded text, with LF as the line end.
+func ReadText(path string, size int64) ([]byte, error) {
+	saved, err := ReadFile(path, size)
+	if err != nil {
+		return nil, err
+	}
+	text, err := inputfile.DecodeText(saved)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return inputfile.UnifyLineEnds(text), nil
 }

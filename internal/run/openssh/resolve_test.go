@@ -1,6 +1,7 @@
 package openssh
 
 import (
+	"encoding/binary"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/inputfile/inputtest"
 	"github.com/pgrun/pgrun/inventory"
 )
 
@@ -272,4 +274,32 @@ func files(keys []Key) string {
 		list = append(list, key.File)
 	}
 	return strings.Join(list, " ")
+}
+
+func TestConfigAsEditorsSaveIt(t *testing.T) {
+	const text = "Host lb1\n  HostName 192.0.2.1\nHost db1\n  HostName 192.0.2.2\n"
+	resolve := func(saved string) string {
+		r := Resolver{Machine: home(t, map[string]string{"config": saved})}
+		got, err := r.Resolve(inventory.Connection{Address: "db1"}, "db1")
+		if err != nil {
+			return err.Error()
+		}
+		return got.Address()
+	}
+	forms := inputtest.Forms(text)
+	forms["a comment in Latin-1"] = "# caf\xe9\n" + text
+	for name, saved := range forms {
+		if got := resolve(saved); got != "192.0.2.2:22" {
+			t.Errorf("%s: %s", name, got)
+		}
+	}
+	for saved, want := range map[string]string{
+		inputtest.UTF16(text, binary.LittleEndian): "config: line 1 has a NUL byte",
+		"# joined files\n\ufeff" + text:            "config:2: the keyword has the character U+FEFF",
+		strings.Replace(text, " ", "\u00a0", 1):    "config:1: the keyword has the character U+00A0",
+	} {
+		if got := resolve(saved); !strings.Contains(got, want) {
+			t.Errorf("%q: %s, want %s", saved, got, want)
+		}
+	}
 }
