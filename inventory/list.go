@@ -1,8 +1,14 @@
 package inventory
 
 import (
+	"bufio"
+	"bytes"
 	"encoding/json"
+	"fmt"
 	"io"
+	"iter"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -18,17 +24,66 @@ import (
 func (i *Inventory) List(w io.Writer) error {
 	all := map[string]any{}
 	listGroup(i.byName["all"], all, map[*group]bool{})
-	hostVars := map[string]any{}
-	for _, h := range i.Hosts {
-		if vars := h.ansibleVars(i.Files); len(vars) > 0 {
-			hostVars[h.Name] = vars
+	// Each host repeats the variables of its groups, so only one host at a time is in memory.
+	hosts := slices.SortedFunc(slices.Values(i.Hosts), func(a, b *Host) int { return strings.Compare(a.Name, b.Name) })
+	hostVars := jsonObject(func(yield func(string, any) bool) {
+		for _, h := range hosts {
+			if vars := h.ansibleVars(i.Files); len(vars) > 0 && !yield(h.Name, vars) {
+				return
+			}
+		}
+	})
+	all["_meta"] = sortMembers(map[string]any{"hostvars": hostVars, "profile": "inventory_legacy"})
+	out := bufio.NewWriter(w)
+	if err := writeJSON(out, sortMembers(all), ""); err != nil {
+		return err
+	}
+	fmt.Fprintln(out)
+	return out.Flush()
+}
+
+// jsonObject is an object whose members are made while it is written.
+type jsonObject iter.Seq2[string, any]
+
+func sortMembers(members map[string]any) jsonObject {
+	return func(yield func(string, any) bool) {
+		for _, name := range slices.Sorted(maps.Keys(members)) {
+			if !yield(name, members[name]) {
+				return
+			}
 		}
 	}
-	all["_meta"] = map[string]any{"hostvars": hostVars, "profile": "inventory_legacy"}
-	encoder := json.NewEncoder(w)
-	encoder.SetEscapeHTML(false)
-	encoder.SetIndent("", "    ")
-	return encoder.Encode(all)
+}
+
+// writeJSON writes a value whose lines, after the first, begin with prefix. Flush reports an error in writing.
+func writeJSON(out *bufio.Writer, data any, prefix string) error {
+	const indent = "    "
+	object, isObject := data.(jsonObject)
+	if !isObject {
+		var text bytes.Buffer
+		encoder := json.NewEncoder(&text)
+		encoder.SetEscapeHTML(false)
+		encoder.SetIndent(prefix, indent)
+		if err := encoder.Encode(data); err != nil {
+			return err
+		}
+		_, err := out.Write(bytes.TrimSpace(text.Bytes()))
+		return err
+	}
+	before, end := "{", "{}"
+	for name, member := range object {
+		fmt.Fprint(out, before, "\n", prefix, indent)
+		if err := writeJSON(out, name, ""); err != nil {
+			return err
+		}
+		fmt.Fprint(out, ": ")
+		if err := writeJSON(out, member, prefix+indent); err != nil {
+			return err
+		}
+		before, end = ",", "\n"+prefix+"}"
+	}
+	fmt.Fprint(out, end)
+	return nil
 }
 
 // listGroup adds a group and those below it, except empty ones.
