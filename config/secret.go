@@ -81,6 +81,10 @@ func isResolved(n *yaml.Node) bool { return n.ShortTag() == tagSecret || n.Short
 
 var envName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 
+// quotedTag matches a string that was meant as the source of a secret.
+var quotedTag = regexp.MustCompile(
+	`^\s*!(env|file|command|ssm|secretsmanager|vault|vault-encrypted|unsafe)([\s\[]|$)`)
+
 // isSource reports whether a node names the source of a secret.
 func isSource(n *yaml.Node) bool {
 	switch n.ShortTag() {
@@ -141,6 +145,9 @@ func (d *decoder) secretFault(n *yaml.Node) string {
 			"take it from " + sourceSyntax
 	case d.isTemplate(n):
 		return notTemplate
+	case quotedTag.MatchString(n.Value):
+		return "begins with one of pgrun's tags, but as a string, which would itself become the secret: write the tag " +
+			"in YAML and without quotes, as in password: !file secrets/app"
 	}
 	switch n.ShortTag() {
 	case "!!bool", "!!int", "!!float":

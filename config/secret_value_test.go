@@ -1,6 +1,7 @@
 package config_test
 
 import (
+	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -63,6 +64,22 @@ func TestSecretFilesThatHaveNoSecret(t *testing.T) {
 		}
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %s", content, err, want)
+		}
+	}
+}
+
+func TestAQuotedTagIsNoSecret(t *testing.T) {
+	for written, isRefused := range map[string]bool{
+		`"!file secrets/app"`: true, `' !env PW'`: true, `"!command[pass]"`: true, `"!ssm /a"`: true,
+		`"!secretsmanager a"`: true, `"!vault |\n  $ANSIBLE_VAULT"`: true, ">\n  !file secrets/app": true,
+		`"!filed-away"`: false, `"my !file x"`: false, `!file secrets/app`: false,
+	} {
+		var files config.Files
+		var problems config.Problems
+		var secret config.Secret
+		config.Decode(&files, files.Parse("f.yml", []byte(written), &problems), &secret, "password", &problems)
+		if got := fmt.Sprint(problems.Err()); strings.Contains(got, "one of pgrun's tags") != isRefused {
+			t.Errorf("%s: %s", written, got)
 		}
 	}
 }
