@@ -51,9 +51,6 @@ func (d *decoder) decodeCommand(n *yaml.Node, out reflect.Value, path string) {
 	out.Set(reflect.ValueOf(c))
 }
 
-// maxListing limits the output of an inventory script.
-const maxListing = 64 << 20
-
 // Listing runs an inventory script in the working directory, and returns up to 64 MiB of output. It times out after 30
 // seconds.
 func Listing(ctx context.Context, path string, arguments ...string) (string, error) {
@@ -61,7 +58,7 @@ func Listing(ctx context.Context, path string, arguments ...string) (string, err
 	if err != nil {
 		return "", fmt.Errorf("cannot be found: %w", err)
 	}
-	return runCommand(ctx, "", append([]string{program}, arguments...), nil, maxListing)
+	return runCommand(ctx, "", append([]string{program}, arguments...), nil, inputfile.MaxListing)
 }
 
 const commandTimeout = 30 * time.Second

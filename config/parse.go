@@ -14,8 +14,11 @@ import (
 	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
-// maxAliased limits how many nodes aliases may add to a file. Without a limit, 100 kB of text could expand to any size.
-const maxAliased = 100_000
+// Limits on what aliases may add to a file. Without them, 100 kB of text could expand to any size.
+const (
+	maxAliased      = 100_000 // nodes
+	maxAliasedBytes = 16 << 20
+)
 
 // parseSource returns the document's root node with aliases and merge keys resolved, or nil on error.
 func (f *Files) parseSource(s *source, p *Problems) *yaml.Node {
@@ -26,10 +29,8 @@ func (f *Files) parseSource(s *source, p *Problems) *yaml.Node {
 		p.Add(Pos{File: s.name}, "", "holds more than %d values: split it into several files", maxNodes)
 		return nil
 	}
-	root, err := syntax.Parse(bytes.NewReader(s.text))
-	if err != nil {
-		s.closed = !s.hasYAMLName()
-		s.reportSyntaxError(err, p)
+	root, ok := s.parseText(p)
+	if !ok {
 		return nil
 	}
 	if root == nil || yamlnode.IsNull(root) {
@@ -134,9 +135,9 @@ func (w *walk) addProblem(n *yaml.Node, format string, args ...any) {
 // registerNode records the file of each node, and reports duplicate and non-scalar keys. The caller must hold
 // w.files.mu.
 func (w *walk) registerNode(n *yaml.Node, depth int) {
-	if depth > syntax.MaxDepth {
+	if depth > yamlnode.MaxDepth {
 		if !w.failed {
-			w.addFatal(n, syntax.TooDeep, syntax.MaxDepth)
+			w.addFatal(n, syntax.TooDeep, yamlnode.MaxDepth)
 		}
 		return
 	}
@@ -211,7 +212,7 @@ func (w *walk) mappingAsKey(key *yaml.Node) string {
 }
 
 // extent is the size of a node with its aliases expanded.
-type extent struct{ nodes, levels int }
+type extent struct{ nodes, bytes, levels int }
 
 // isAliasBomb adds a problem and returns true if aliases are cyclic or expand too much.
 func (w *walk) isAliasBomb(root *yaml.Node) bool {
@@ -220,8 +221,10 @@ func (w *walk) isAliasBomb(root *yaml.Node) bool {
 	case w.failed:
 	case unfolded.nodes > w.total+maxAliased:
 		w.addFatal(root, "its aliases expand to more than %d values", maxAliased)
-	case unfolded.levels > syntax.MaxDepth:
-		w.addFatal(root, "its aliases expand to more than %d levels", syntax.MaxDepth)
+	case unfolded.bytes > len(w.source.text)+maxAliasedBytes:
+		w.addFatal(root, "its aliases expand to more than %d MiB", maxAliasedBytes>>20)
+	case unfolded.levels > yamlnode.MaxDepth:
+		w.addFatal(root, "its aliases expand to more than %d levels", yamlnode.MaxDepth)
 	}
 	return w.failed
 }
@@ -236,7 +239,7 @@ func (w *walk) measureNode(n *yaml.Node) extent {
 		return extent{}
 	}
 	w.open[n] = true
-	e := extent{nodes: 1, levels: 1}
+	e := extent{nodes: 1, bytes: len(n.Value), levels: 1}
 	if n.Kind == yaml.AliasNode && n.Alias != nil {
 		e = w.measureNode(n.Alias)
 	}
@@ -244,6 +247,7 @@ func (w *walk) measureNode(n *yaml.Node) extent {
 		below := w.measureNode(child)
 		// The cap prevents an integer overflow when nested aliases double the size many times.
 		e.nodes = min(e.nodes+below.nodes, 1<<40)
+		e.bytes = min(e.bytes+below.bytes, 1<<40)
 		e.levels = max(e.levels, below.levels+1)
 	}
 	w.open[n] = false

@@ -238,3 +238,15 @@ func TestDeepAndLongLinesAreRefusedAtOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestAliasesAreLimitedInBytes(t *testing.T) {
+	aliases := func(count int) string {
+		return "a: &a " + strings.Repeat("x", 1<<20) + "\nb: [" + strings.Repeat("*a, ", count) + "]\n"
+	}
+	if got := parseError(t, aliases(16)); got != "" {
+		t.Error(got)
+	}
+	if got := parseError(t, aliases(17)); !strings.Contains(got, "its aliases expand to more than 16 MiB") {
+		t.Errorf("got %q", got)
+	}
+}

@@ -71,3 +71,15 @@ func TestAGraphDoesNotGrowWithoutEnd(t *testing.T) {
 		t.Errorf("%s, and %d bytes", got, graph.Len())
 	}
 }
+
+func TestTemplatesAreLimitedInBytes(t *testing.T) {
+	var problems config.Problems
+	text := "all:\n  hosts: {db1: }\n  vars:\n    big: " + strings.Repeat("x", 1<<20) + "\n    many: [" +
+		strings.Repeat(`"{{ big }}", `, 100) + "]\n"
+	inv := inventory.Parse("i.yml", []byte(text), &problems)
+	var many []string
+	config.Decode(inv.Files, inv.Host("db1").Section("many"), &many, "many", &problems)
+	if got := fmt.Sprint(problems.Err()); !strings.Contains(got, "the templates produce more than 64 MiB") {
+		t.Errorf("%.300s", got)
+	}
+}

@@ -19,12 +19,8 @@ import (
 	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
-// maxRendered limits how many values templates may add to a section, because nested variables can grow exponentially.
-const maxRendered = 100_000
-
 var (
 	errRecursive = errors.New("the variable is recursive: its value depends on itself")
-	errTooMany   = fmt.Errorf("the templates produce more than %d values", maxRendered)
 
 	// reference matches a template that is only a reference to a variable or to a value inside one.
 	reference = regexp.MustCompile(`^\{\{\s*([A-Za-z_]\w*)((?:\.\w+|\[\d+\]|\['[\w-]+'\]|\["[\w-]+"\])*)\s*\}\}$`)
@@ -44,6 +40,7 @@ type renderer struct {
 	layers []*yaml.Node
 	open   []*yaml.Node // references that are being followed
 	count  int
+	bytes  int
 }
 
 // renderVar returns a host's variable with its templates rendered.
@@ -106,10 +103,8 @@ func (r *renderer) internNode(made, of, place *yaml.Node) *yaml.Node {
 
 func (r *renderer) renderTemplate(n *yaml.Node) *yaml.Node {
 	made, place, err := r.templateValue(n)
-	if r.count > maxRendered {
-		err = errTooMany
-	}
-	if err != nil {
+	value.Walk(made, func(part *yaml.Node) { r.bytes += len(part.Value) + 1 }) // empty strings count too
+	if err := cmp.Or(r.checkLimits(), err); err != nil {
 		failed := *n
 		yamlnode.MarkUnrendered(&failed, r.errorMessage(n, err))
 		return r.internNode(&failed, n, n)
@@ -124,8 +119,8 @@ func (r *renderer) renderTemplate(n *yaml.Node) *yaml.Node {
 func (r *renderer) templateValue(n *yaml.Node) (made, place *yaml.Node, err error) {
 	named := r.resolveReference(n, 0)
 	switch {
-	case r.count > maxRendered:
-		return nil, nil, errTooMany
+	case r.checkLimits() != nil:
+		return nil, nil, r.checkLimits()
 	case slices.Contains(r.open, n):
 		return nil, nil, errRecursive
 	case named == nil || value.IsTemplate(named):

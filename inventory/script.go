@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"unicode/utf8"
 
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/base/inputfile"
 	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
 
@@ -19,12 +21,23 @@ type script struct {
 	path       string
 	executable bool
 	check      func(path string) error
+	printed    *scriptOutput
 }
+
+// scriptOutput counts what a script has printed in all its calls.
+type scriptOutput struct{ bytes, values int }
+
+// maxScriptValues limits the keys and values that a script prints. Each takes about 300 bytes of memory.
+const maxScriptValues = 4_000_000
+
+var errScriptValues = fmt.Errorf("the script prints more than %d values: have it list fewer hosts or variables",
+	maxScriptValues)
 
 func (s script) Read(ctx context.Context, listing Listing, files *config.Files, p *config.Problems) Yield {
 	if listing == Offline {
 		return Yield{Groups: newMapping()}
 	}
+	s.printed = &scriptOutput{}
 	groups, err := s.readGroups(ctx, listing)
 	if err != nil {
 		p.Add(config.Pos{File: s.path}, "", "%v", err)
@@ -119,30 +132,28 @@ func (s script) runScript(ctx context.Context, arguments ...string) (*yaml.Node,
 	if len(arguments) > 1 && strings.TrimSpace(text) == "" {
 		return newMapping(), nil
 	}
-	n, err := value.FromJSON([]byte(text))
+	if s.printed.bytes += len(text); s.printed.bytes > inputfile.MaxListing {
+		return nil, fmt.Errorf("the script prints more than %d MiB: have it list fewer hosts or variables",
+			inputfile.MaxListing>>20)
+	}
+	if !utf8.ValidString(text) {
+		return nil, fmt.Errorf("the script prints text that is not UTF-8 when run with %s", asked)
+	}
+	n, err := yamlnode.ParseJSON([]byte(text), func(*yaml.Node, int) error {
+		if s.printed.values++; s.printed.values > maxScriptValues {
+			return errScriptValues
+		}
+		return nil
+	})
+	if errors.Is(err, errScriptValues) {
+		return nil, err
+	}
 	if err != nil {
 		return nil, fmt.Errorf("the script prints no JSON when run with %s: %w", asked, err)
 	}
 	if !value.IsMap(n) {
 		return nil, fmt.Errorf("the script prints no JSON object when run with %s", asked)
 	}
-	value.Walk(n, func(n *yaml.Node) {
-		if value.IsText(n) {
-			n.Tag = value.TagText
-		}
-	})
-	convertTags(n)
+	yamlnode.RestoreTags(n)
 	return n, nil
-}
-
-// convertTags converts Ansible's JSON forms of !unsafe and !vault values back to tagged nodes.
-func convertTags(n *yaml.Node) {
-	for key, tag := range map[string]string{"__ansible_unsafe": value.TagUnsafe, "__ansible_vault": "!vault"} {
-		if text := value.Get(n, key); value.IsText(text) {
-			*n = yaml.Node{Kind: yaml.ScalarNode, Tag: tag, Value: text.Value, Style: yaml.DoubleQuotedStyle}
-		}
-	}
-	for _, child := range n.Content {
-		convertTags(child)
-	}
 }

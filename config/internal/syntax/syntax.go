@@ -13,10 +13,8 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
 )
-
-// MaxDepth limits nesting. No sensible inventory comes near it.
-const MaxDepth = 100
 
 // Messages for mistakes that can also occur in valid YAML.
 const (
@@ -75,7 +73,7 @@ func Explain(text []byte, err error, secret bool) (at int, advice string) {
 		m.message = m.message[len(found[0]):]
 	}
 	if strings.Contains(m.message, "exceeded max depth") { // the search below would hit the same depth on every attempt
-		return m.startBefore(m.failureOffset()), fmt.Sprintf(TooDeep, MaxDepth)
+		return m.startBefore(m.failureOffset()), fmt.Sprintf(TooDeep, yamlnode.MaxDepth)
 	}
 	if anchor, ok := strings.CutPrefix(m.message, "unknown anchor '"); ok {
 		name, _, _ := strings.Cut(anchor, "'")

@@ -3,65 +3,22 @@ package value
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
-	"io"
 	"strings"
 
 	"gopkg.in/yaml.v3"
-)
 
-// maxDepth limits the nesting of data, which may come from an untrusted host.
-const maxDepth = 100
+	"github.com/pgrun/pgrun/internal/base/yamlnode"
+)
 
 // FromJSON parses JSON and preserves the order of keys. Its strings are never treated as templates.
 func FromJSON(text []byte) (*yaml.Node, error) {
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.UseNumber()
-	n, err := decodeValue(decoder, 0)
-	if err != nil {
-		return nil, err
-	}
-	if _, err := decoder.Token(); !errors.Is(err, io.EOF) {
-		return nil, errors.New("unexpected data after the JSON value")
-	}
-	return n, nil
-}
-
-func decodeValue(decoder *json.Decoder, depth int) (*yaml.Node, error) {
-	token, err := decoder.Token()
-	if err != nil {
-		return nil, err
-	}
-	switch token := token.(type) {
-	case bool:
-		return Bool(token), nil
-	case json.Number:
-		return numberNode(token), nil
-	case string:
-		return Text(token), nil
-	case json.Delim:
-		return decodeCollection(decoder, token, depth)
-	}
-	return Null(), nil
-}
-
-func decodeCollection(decoder *json.Decoder, opens json.Delim, depth int) (*yaml.Node, error) {
-	if depth > maxDepth {
-		return nil, errors.New("the data is nested too deeply")
-	}
-	n := List()
-	if opens == '{' {
-		n = Map()
-	}
-	for decoder.More() {
-		child, err := decodeValue(decoder, depth+1)
-		if err != nil {
-			return nil, err
+	return yamlnode.ParseJSON(text, func(n *yaml.Node, _ int) error {
+		n.Style &^= yaml.TaggedStyle // typed nodes have their type by the tag alone
+		if IsTemplate(n) {
+			n.Tag = TagUnsafe
 		}
-		n.Content = append(n.Content, child)
-	}
-	_, err := decoder.Token()
-	return n, err
+		return nil
+	})
 }
 
 // JSON encodes a typed node and preserves the order of keys.

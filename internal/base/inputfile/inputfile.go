@@ -30,6 +30,9 @@ func Absolute(dir, path string) string {
 // MaxSize is the size limit of a YAML file. Even inventories with thousands of hosts are smaller.
 const MaxSize = 4 << 20
 
+// MaxListing limits the output of an inventory script.
+const MaxListing = 64 << 20
+
 // pipeTimeout is as long as the timeout of a !command.
 const pipeTimeout = 30 * time.Second
 
@@ -59,14 +62,24 @@ func ReadAll(file *os.File, limit int64) ([]byte, error) {
 	if err := CheckSize(size, limit); err != nil {
 		return nil, err
 	}
-	content := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead))
-	if _, err := content.ReadFrom(io.LimitReader(file, limit+1)); err != nil {
+	content, err := readSized(io.LimitReader(file, limit+1), size)
+	if err != nil {
 		return nil, Reason(err)
 	}
-	if err := CheckSize(int64(content.Len()), limit); err != nil {
+	if err := CheckSize(int64(len(content)), limit); err != nil {
 		return nil, err
 	}
-	return content.Bytes(), nil
+	return content, nil
+}
+
+// readSized reads to the end, with as little memory as it can. The size is 0 if it is unknown.
+func readSized(r io.Reader, size int64) ([]byte, error) {
+	if size == 0 {
+		return io.ReadAll(r)
+	}
+	content := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead))
+	_, err := content.ReadFrom(r)
+	return content.Bytes(), err
 }
 
 // CheckSize returns an error that wraps ErrLarge if size exceeds limit, which is a whole number of KiB.
