@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/inputfile"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/base/regexp"
@@ -60,7 +61,7 @@ func Parse(uri string) (Address, error) {
 		security.SSLRootCert = cmp.Or(os.Getenv("SSL_CERT_FILE"), findSystemCA())
 	}
 	a.caPath, err = filepath.Abs(cmp.Or(security.SSLRootCert, inHome(".postgresql/root.crt")))
-	a.login.CA, _ = os.ReadFile(a.caPath) // only some modes need it
+	a.login.CA, _ = inputfile.ReadText(a.caPath) // only some modes need it
 	return a, err
 }
 
@@ -108,7 +109,7 @@ func inHome(name string) string {
 func (a Address) loginFor(host string) pgclient.Login {
 	login := a.login
 	login.Host = host
-	stored, _ := os.ReadFile(cmp.Or(os.Getenv("PGPASSFILE"), inHome(".pgpass"))) // the file is optional
+	stored, _ := inputfile.ReadText(cmp.Or(os.Getenv("PGPASSFILE"), inHome(".pgpass"))) // the file is optional
 	login.Password = cmp.Or(login.Password, login.StoredPassword(string(stored)))
 	return login
 }
