@@ -23,6 +23,7 @@ func Specs() []module.Spec {
 		{Names: []string{"authorized_key", "ansible.posix.authorized_key"}, New: newAuthorizedKey},
 		{Names: []string{"cron"}, New: newCron},
 		{Names: []string{"sysctl", "ansible.posix.sysctl"}, New: newSysctl},
+		{Names: []string{"modprobe", "community.general.modprobe"}, New: newModprobe},
 		{Names: []string{"apt_repository"}, New: newAptRepository},
 		{Names: []string{"mount", "ansible.posix.mount"}, New: newMount},
 		{Names: []string{"hostname"}, New: func() module.Module { return &hostname{} }},

@@ -110,6 +110,9 @@ func TestInvalidParameters(t *testing.T) {
 		"timezone: {name: Mars/Base}":                           "there is no time zone",
 		"openssh_keypair: {path: /k, size: 512}":                "from 1024",
 		"package_facts: {manager: rpm}":                         "only the packages of apt",
+		"modprobe: {name: --all}":                               "not the name of a kernel module",
+		"modprobe: {name: ../x}":                                "not the name of a kernel module",
+		"service: {name: nosuch, state: started, use: service}": "Could not find the requested service",
 		"sysctl: {name: vm.swappiness}":                         `needs the "value" parameter`,
 
 		`debconf: {name: p, question: q, vtype: text, value: "a\nb"}`: "must be one line",

@@ -27,7 +27,7 @@ type systemd struct {
 // service is the systemd module plus parameters that apply only to other init systems.
 type service struct {
 	systemd
-	Use       string `param:"use" choices:"auto,systemd,systemd_service"`
+	Use       string `param:"use" choices:"auto,service,systemd,systemd_service"` // all mean systemd
 	Sleep     string `param:"sleep"`
 	Pattern   string `param:"pattern"`
 	Runlevel  string `param:"runlevel"`
