@@ -4,9 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"path"
 	"slices"
 	"strings"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
 	"github.com/pgrun/pgrun/internal/base/lists"
@@ -75,7 +79,10 @@ func (m *iniFile) Run(ctx context.Context, c *module.Call) (module.Outcome, erro
 			return nil
 		}
 		defer func() { out.Placed, out.State = j.pathAttributes(ctx, out.Path) }()
-		before = cmp.Or(normalizeLineEnds(strings.TrimPrefix(before, "\ufeff")), "\n")
+		if before, _, err = transform.String(unicode.BOMOverride(transform.Nop), before); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		before = cmp.Or(normalizeLineEnds(before), "\n")
 		lines, msg := m.editLines(splitLines(strings.TrimSuffix(before, "\n") + "\n"))
 		after := strings.Join(lines, "")
 		if out.Msg = msg; after == before {

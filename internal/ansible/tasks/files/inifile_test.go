@@ -19,6 +19,8 @@ func TestIniFile(t *testing.T) {
 		{`ini_file path: x, section: a, option: k, state: absent`, old, with("k=2\n", "")},
 		{`ini_file path: x, section: b, state: absent`, old, with("[b]\nk = 4\n", "")},
 		{`ini_file path: x, section: b, state: absent, section_has_values: [{option: k, value: 5}]`, old, nil},
+		{`ini_file path: x, option: k, value: 1`, tree{"x": "0600 \ufeffk = 0\n;\xe9\n"}, tree{"x": "0600 k = 1\n;\xe9\n"}},
+		{`ini_file path: x, option: k, value: 1`, tree{"x": "0600 \xff\xfek\x00=\x000\x00"}, tree{"x": "0600 k = 1\n"}},
 		{`ini_file path: x, option: flag, allow_no_value: yes`, old, with("[a]", "flag\n[a]")},
 	})
 }
