@@ -34,7 +34,7 @@ func TestAHostCannotForgeADelegation(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	forged := nodes.Data{Node: nodes.Set(nodes.Set(nodes.Map(), "item", nodes.Text("forged")), "n", nodes.Text("forged"))}
+	forged := nodes.Exact{Node: nodes.Set(nodes.Set(nodes.Map(), "item", nodes.Text("forged")), "n", nodes.Text("forged"))}
 	body, _, err := a.Delegate(t.Context(), &tasks.Delegation{
 		To: "localhost", Chain: []tasks.Link{{Task: root}, {Task: delegated, Item: forged}},
 		State: tasks.State{Set: forged, Facts: forged},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strconv"
 	"strings"
+	"unicode"
 
 	gonja "github.com/nikolalohinski/gonja/v2/config"
 	"github.com/nikolalohinski/gonja/v2/tokens"
@@ -112,13 +113,15 @@ func (p *parser) addToken(from *tokens.Token, source string) {
 
 // stripBefore applies {%- and lstrip_blocks to the text before a tag.
 func (p *parser) stripBefore(tag, data *token, source string) {
-	line := source[strings.LastIndexByte(source, '\n')+1:]
 	switch {
 	case data.kind != tokens.Data, strings.HasSuffix(tag.text, "+"):
 	case strings.HasSuffix(tag.text, "-"):
 		data.text = strings.TrimRight(data.text, blanks)
-	case p.options.LstripBlocks && tag.kind != tokens.VariableBegin && strings.TrimSpace(line) == "":
-		data.text = strings.TrimSuffix(data.text, line)
+	case p.options.LstripBlocks && tag.kind != tokens.VariableBegin:
+		rest := strings.TrimRightFunc(source, func(r rune) bool { return r != '\n' && unicode.IsSpace(r) })
+		if rest == "" || strings.HasSuffix(rest, "\n") {
+			data.text = strings.TrimSuffix(data.text, source[len(rest):])
+		}
 	}
 }
 

@@ -43,7 +43,7 @@ func (l *library) find(what, name string) builtin {
 	b, has := (*l)[what][shortName(name)]
 	if !has {
 		failWith("pgrun has no %s %q%s", what, name,
-			spelling.DidYouMean(shortName(name), slices.Sorted(maps.Keys((*l)[what]))))
+			spelling.TypoOrKnown(shortName(name), slices.Sorted(maps.Keys((*l)[what]))))
 	}
 	return b
 }
@@ -94,6 +94,7 @@ func (r *run) callBuiltin(b builtin, c *call) *yaml.Node {
 		c.bindArgs(strings.Fields(names))
 	}
 	result := b.do(c)
+	c.rejectReplacedBytes(result)
 	if deriver, ok := r.scope.(Deriver); ok && value.IsText(c.in) && value.IsText(result) {
 		deriver.Derive(c.in.Value, result.Value)
 	}

@@ -114,7 +114,7 @@ func (c *call) sortKey(path *yaml.Node, caseSensitive bool) keyFunc {
 	return func(v *yaml.Node) *yaml.Node {
 		return mapNodes(paths, func(path *yaml.Node) *yaml.Node {
 			key := c.requireDefined(getAttribute(v, path))
-			return ifElse(value.IsText(key) && !caseSensitive, stringNode(strings.ToLower(key.Value)), key)
+			return ifElse(value.IsText(key) && !caseSensitive, stringNode(toLower(key.Value)), key)
 		})
 	}
 }

@@ -64,7 +64,11 @@ func combineFilter(c *call) *yaml.Node {
 
 func (c *call) mergeMappings(a, b *yaml.Node) *yaml.Node {
 	result := value.Map()
-	result.Content = slices.Clone(a.Content)
+	if len(a.Content) == 0 { // no key needs a search
+		result.Content = slices.Clone(b.Content)
+		return result
+	}
+	result.Content = append(make([]*yaml.Node, 0, len(a.Content)+len(b.Content)), a.Content...)
 	for key, v := range value.Pairs(b) {
 		c.chargeBytes(0)
 		switch old := getItem(a, key); {

@@ -39,6 +39,8 @@ type run struct {
 	macros            map[*yaml.Node]macro
 	included          map[string]*Template
 	library           library
+	former            *yaml.Node // see formerResult
+	formerExtent      extent
 }
 
 type output struct {
@@ -88,6 +90,7 @@ func (r *run) initState(t *Template) {
 	r.template, r.at, r.out, r.deadline = t, t.body, &output{}, time.Now().Add(renderTimeout)
 	r.variables, r.causes = map[string]*yaml.Node{}, map[*yaml.Node]error{}
 	r.macros, r.included = map[*yaml.Node]macro{}, map[string]*Template{}
+	r.takeFormer()
 }
 
 // chargeBytes counts size bytes against the template's memory limit, and checks the time limit. Call it before
@@ -106,21 +109,8 @@ func checkSize(size int) {
 }
 
 // findUndefined returns the first undefined value within v. It fails if v is too large to walk.
-func (r *run) findUndefined(v *yaml.Node) (missing *yaml.Node) {
-	size := 0
-	var walk func(*yaml.Node, int)
-	walk = func(v *yaml.Node, depth int) {
-		size += len(v.Value) + itemBytes
-		checkSize(size)
-		failUnless(depth < maxDepth, "a value is nested too deeply, or contains itself")
-		if missing == nil && v.Tag == tagUndefined {
-			missing = v
-		}
-		for _, item := range v.Content {
-			walk(item, depth+1)
-		}
-	}
-	walk(v, 0)
+func (r *run) findUndefined(v *yaml.Node) *yaml.Node {
+	missing, _ := r.measure(v)
 	r.chargeBytes(0)
 	return missing
 }
@@ -187,7 +177,7 @@ func (r *run) writeValue(v *yaml.Node) {
 		return
 	}
 	if r.out.parts++; r.out.parts == 1 {
-		r.out.first = dropOmitted(plainCopy(v))
+		r.out.first = r.copyResult(v)
 		return
 	}
 	written := ifElse(isOmit(v), "", Str(dropOmitted(plainCopy(v))))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 
 	"gopkg.in/yaml.v3"
 
@@ -136,6 +137,7 @@ type Template struct {
 	uses     Uses
 	unknown  *Error
 	blocks   map[string]*node
+	former   atomic.Pointer[formerResult]
 }
 
 // Parse parses a template. It rejects unsupported filters and tests outside of branches. Every error is an *Error.

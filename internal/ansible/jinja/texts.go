@@ -27,7 +27,7 @@ func textFilters() table {
 	return table{
 		"string": fromStringFunc(strings.Clone), "safe": fromStringFunc(strings.Clone),
 		"capitalize": fromStringFunc(capitalizeWord),
-		"lower":      fromStringFunc(strings.ToLower), "upper": fromStringFunc(strings.ToUpper),
+		"lower":      fromStringFunc(toLower), "upper": fromStringFunc(toUpper),
 		"title": fromStringFunc(func(s string) string { return titleWord.ReplaceAllStringFunc(s, capitalizeWord) }),
 		"trim":  stringBuiltin("chars", stripFilter), "replace": stringBuiltin("old new count", replaceFilter),
 		"center": stringBuiltin("width", justifyText),
@@ -71,8 +71,8 @@ func textMethods() table {
 		})
 	}
 	return table{
-		"lower": fromStringFunc(strings.ToLower), "casefold": fromStringFunc(strings.ToLower),
-		"upper":      fromStringFunc(strings.ToUpper),
+		"lower": fromStringFunc(toLower), "casefold": fromStringFunc(toLower),
+		"upper":      fromStringFunc(toUpper),
 		"capitalize": fromStringFunc(capitalizeWord), "replace": stringBuiltin("old new count", replaceFilter),
 		"format": stringBuiltin("*", strFormat),
 		"title":  fromStringFunc(func(s string) string { return letters.ReplaceAllStringFunc(s, capitalizeWord) }),
@@ -110,7 +110,7 @@ func hasCase(c *call) bool {
 
 func capitalizeWord(s string) string {
 	_, size := utf8.DecodeRuneInString(s)
-	return strings.ToUpper(s[:size]) + strings.ToLower(s[size:])
+	return toUpper(s[:size]) + toLower(s[size:])
 }
 
 func splitLines(s string) []string {

@@ -113,7 +113,7 @@ type Meeting struct {
 	Fatal    bool  `json:"fatal"`  // the task has any_errors_fatal
 	Failed   bool  `json:"failed"` // the task failed, and all hosts must fail with it
 	// Result is the result of a run_once task, sent by the host that ran it.
-	Result value.Data `json:"result"`
+	Result value.Exact `json:"result"`
 }
 
 // Met is the controller's reply to a host at a barrier.
@@ -122,7 +122,7 @@ type Met struct {
 	Failed       string   // a host that has failed
 	Batch, Hosts []string // the hosts that are still active
 	Stopped      bool
-	Result       value.Data
+	Result       value.Exact
 	HostVars     *yaml.Node
 	Hidden       []string
 	Supplies     *Supplies    // replacement supplies, if a task on the controller may have changed files
@@ -169,9 +169,9 @@ type Rebooting struct {
 
 // Link is a task or block that a host is currently executing, with its loop item.
 type Link struct {
-	Task  int        `json:"task"`
-	Index int        `json:"index"`
-	Item  value.Data `json:"item"`
+	Task  int         `json:"task"`
+	Index int         `json:"index"`
+	Item  value.Exact `json:"item"`
 }
 
 // Delegation is a request to run a task on another host. It carries no module parameters, because the controller
@@ -184,10 +184,10 @@ type Delegation struct {
 
 // Outcome is the result of running a module.
 type Outcome struct {
-	Result value.Data `json:"result"`
-	Why    string     `json:"why,omitempty"`
-	Diff   string     `json:"diff,omitempty"`
-	Output string     `json:"output,omitempty"`
+	Result value.Exact `json:"result"`
+	Why    string      `json:"why,omitempty"`
+	Diff   string      `json:"diff,omitempty"`
+	Output string      `json:"output,omitempty"`
 }
 
 // Ending is the final status of running a bundle.

@@ -101,17 +101,10 @@ func (f Frame) Search(subdir, playbook string) []string {
 
 // State holds the variables that a host has acquired during the run.
 type State struct {
-	Facts    value.Data `json:"facts"`    // as returned by setup
-	Set      value.Data `json:"set"`      // from set_fact and register
-	Included []Layer    `json:"included"` // from include_vars
-	Files    []Layer    `json:"files"`    // from this play's vars_files entries with computed names
-}
-
-// Clone returns a state that later tasks do not change.
-func (s State) Clone() State {
-	all := func(string) bool { return true }
-	s.Facts.Node, s.Set.Node = value.Only(s.Facts.Node, all), value.Only(s.Set.Node, all)
-	return s
+	Facts    value.Exact `json:"facts"`    // as returned by setup
+	Set      value.Exact `json:"set"`      // from set_fact and register
+	Included []Layer     `json:"included"` // from include_vars
+	Files    []Layer     `json:"files"`    // from this play's vars_files entries with computed names
 }
 
 // Order returns the layers of variables in Ansible's order of precedence, the lowest first.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"unicode/utf8"
 
 	"gopkg.in/yaml.v3"
 
@@ -44,6 +45,9 @@ func readLocalFact(ctx context.Context, h modules.Host, file string) (*yaml.Node
 		return nil, err
 	}
 	if fact, err := value.FromJSON(output.Stdout); err == nil {
+		if !utf8.Valid(output.Stdout) {
+			return nil, value.ErrNotUTF8
+		}
 		return fact, nil
 	}
 	return parseINIFacts(string(output.Stdout))

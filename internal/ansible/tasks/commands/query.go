@@ -52,6 +52,8 @@ func (m *query) Validate() error {
 		return errors.New("give positional_args or named_args, not both")
 	case m.Named != nil && !value.IsMap(m.Named):
 		return errors.New("named_args must be a mapping")
+	case !value.IsUTF8(m.Positional) || !value.IsUTF8(m.Named):
+		return fmt.Errorf("an argument of the query: %w", value.ErrNotUTF8)
 	case slices.ContainsFunc(value.AsList(m.Query), func(n *yaml.Node) bool { return !value.IsText(n) || n.Value == "" }):
 		return errors.New("query must be an SQL string, or a list of them")
 	}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"gopkg.in/yaml.v3"
 
@@ -47,6 +48,8 @@ type uriResult struct {
 	module.Result
 	keys object
 }
+
+func (r *uriResult) Keys() *yaml.Node { return r.keys.Node }
 
 func (r *uriResult) MarshalJSON() ([]byte, error) {
 	text, err := json.Marshal(r.Result)
@@ -107,6 +110,8 @@ func (m *uri) encodeBody(r *modules.Request) error {
 			return err
 		}
 		r.Body = []byte(text)
+	case !value.IsUTF8(m.Body):
+		return fmt.Errorf("body: %w", value.ErrNotUTF8)
 	default:
 		r.Body = value.JSON(m.Body)
 	}
@@ -154,7 +159,7 @@ func (m *uri) fillResult(r *uriResult, a httpResult) {
 	if m.Content {
 		r.keys.setString("content", string(a.Body))
 	}
-	if jsonType.MatchString(a.Header["Content-Type"]) {
+	if jsonType.MatchString(a.Header["Content-Type"]) && utf8.Valid(a.Body) {
 		if data, err := value.FromJSON(a.Body); err == nil {
 			r.keys.set("json", data)
 		}

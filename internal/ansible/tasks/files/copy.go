@@ -142,6 +142,8 @@ func (m *copyFile) Run(ctx context.Context, c *module.Call) (module.Outcome, err
 	out := &copyResult{}
 	return runJob(c, out, func(j job) error {
 		switch {
+		case m.Content != nil && m.Content.Kind != yaml.ScalarNode && !value.IsUTF8(m.Content):
+			return fmt.Errorf("content is written as JSON, and %w", value.ErrNotUTF8)
 		case m.Content != nil:
 			return m.copySingle(ctx, j, sourceFile{content: bytesContent([]byte(contentString(m.Content))), mode: 0o600}, out)
 		case m.Remote:

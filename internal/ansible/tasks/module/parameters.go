@@ -62,6 +62,11 @@ func (s Spec) Parameters() []string {
 	return lists.FlatMap(parametersOf(s.New()), func(p parameter) []string { return p.names })
 }
 
+// RejectParameter returns the error for a parameter that the module lacks.
+func (s Spec) RejectParameter(name string) error {
+	return fmt.Errorf("pgrun's %s has no parameter %q%s", s.Names[0], name, spelling.TypoOrKnown(name, s.Parameters()))
+}
+
 // Check validates parameters that have not been rendered yet. complete means that no parameters will be added later.
 func (s Spec) Check(args *yaml.Node, complete bool) []*Fault {
 	_, faults := s.decodeArgs(args, decoder{unrendered: true, partial: !complete})
@@ -98,8 +103,7 @@ func (s Spec) decodeArgs(args *yaml.Node, d decoder) (Module, []*Fault) {
 		at := slices.IndexFunc(list, func(p parameter) bool { return slices.Contains(p.names, key.Value) })
 		switch {
 		case at < 0:
-			faults = append(faults, &Fault{key, fmt.Errorf("pgrun's %s has no parameter %q%s",
-				s.Names[0], key.Value, spelling.DidYouMean(key.Value, s.Parameters()))})
+			faults = append(faults, &Fault{key, s.RejectParameter(key.Value)})
 			continue
 		case value.IsNull(n):
 			continue

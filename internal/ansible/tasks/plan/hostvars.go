@@ -32,14 +32,14 @@ type hostVarsView struct {
 func (h *host) sanitizeState(s tasks.State) tasks.State {
 	foreign := func(id tasks.Layer) bool { return !slices.Contains(h.included, id) }
 	return tasks.State{
-		Facts: value.Data{Node: value.Only(s.Facts.Node, func(name string) bool {
+		Facts: value.Exact{Node: value.Only(s.Facts.Node, func(name string) bool {
 			if value.Get(h.vars.Own, name) != nil && connectionVariable.MatchString(name) {
 				return false
 			}
 			return h.set[name] || strings.HasPrefix(name, tasks.GetentPrefix) ||
 				strings.HasPrefix(name, tasks.FactPrefix) && !strings.HasPrefix(name, "ansible_become")
 		})},
-		Set: value.Data{Node: value.Only(s.Set.Node, func(name string) bool {
+		Set: value.Exact{Node: value.Only(s.Set.Node, func(name string) bool {
 			return h.set[name] || h.anySet || name == tasks.VarLeader
 		})},
 		Included: slices.DeleteFunc(s.Included, foreign), Files: slices.DeleteFunc(s.Files, foreign),

@@ -117,9 +117,9 @@ func (s *step) adoptResult(met *tasks.Met) error {
 	}
 	if !hasFlag(result, "failed") {
 		for _, item := range tasks.Listed(value.Get(result, "results")) {
-			s.storeFacts(item)
+			s.storeFacts(item, false)
 		}
-		s.storeFacts(result)
+		s.storeFacts(result, false)
 	}
 	switch {
 	case met.Failed != "":
@@ -191,22 +191,27 @@ func (p *play) runDelegated(ctx context.Context) *tasks.Outcome {
 // registerResult stores the step's result. If the task uses "register", it also sets that variable.
 func (s *step) registerResult(result *yaml.Node) {
 	if s.result = result; s.task.Register != "" {
-		value.Set(s.state.Set.Node, s.task.Register, result)
+		s.assignVariable(s.task.Register, result)
 	}
 }
 
-// storeFacts stores the variables of a result, as far as the task may set them.
-func (s *step) storeFacts(result *yaml.Node) {
+// storeFacts stores the variables of a result, as far as the task may set them. isOwn says that it can be from no other
+// host.
+func (s *step) storeFacts(result *yaml.Node, isOwn bool) {
 	isFact := s.task.Module != tasks.SetFact
 	if cacheable := value.Get(s.task.Args, "cacheable"); cacheable != nil {
 		isFact, _ = evalBool(s.newScope(nil), cacheable, false) // the task has rendered it before
 	}
-	for key, n := range value.Pairs(value.Only(value.Get(result, tasks.VarFacts), s.task.MaySetFact)) {
+	facts := value.Get(result, tasks.VarFacts)
+	if !isOwn {
+		facts = value.Only(facts, s.task.MaySetFact)
+	}
+	for key, n := range value.Pairs(facts) {
 		if isFact {
 			value.Set(s.state.Facts.Node, key.Value, n)
 		}
 		if s.task.Module == tasks.SetFact {
-			value.Set(s.state.Set.Node, key.Value, n)
+			s.assignVariable(key.Value, n)
 		}
 	}
 }

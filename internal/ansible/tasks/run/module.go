@@ -3,7 +3,6 @@ package run
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -127,11 +126,11 @@ func (s *step) renderEnvironment(scope *variables.Scope) ([]string, error) {
 
 // toOutcome converts a module's result to data, and adds the summary and diff that are shown to the user.
 func (s *step) toOutcome(returned module.Outcome, diff bool) (tasks.Outcome, error) {
-	var outcome tasks.Outcome
-	text, err := json.Marshal(returned)
+	result, err := module.NodeOf(returned)
 	if err != nil {
-		return outcome, err
+		return tasks.Outcome{}, err
 	}
+	outcome := tasks.Outcome{Result: value.Exact{Node: result}}
 	var summaries []string
 	for _, change := range returned.Common().Changes {
 		if change.Summary != "" {
@@ -143,9 +142,6 @@ func (s *step) toOutcome(returned module.Outcome, diff bool) (tasks.Outcome, err
 	}
 	if outcome.Why = strings.Join(summaries, "; "); returned.Common().Skipped {
 		outcome.Why = returned.Common().Msg
-	}
-	if err := outcome.Result.UnmarshalJSON(text); err != nil {
-		return outcome, err
 	}
 	if len(s.warnings) > 0 {
 		value.Set(outcome.Result.Node, "warnings", value.Texts(s.warnings))

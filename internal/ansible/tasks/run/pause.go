@@ -38,5 +38,5 @@ func (s *step) runPause(scope *variables.Scope) (tasks.Outcome, error) {
 	value.Set(value.Set(result, "start", value.Text(began.Format(layout))), "stop", value.Text(time.Now().Format(layout)))
 	value.Set(value.Set(result, "delta", value.Int(int(took.Seconds()))), "rc", value.Int(0))
 	value.Set(result, "stdout", value.Text(fmt.Sprintf("Paused for %.2f %s", float64(took)/float64(unit), unitName)))
-	return tasks.Outcome{Result: value.Data{Node: value.Set(result, "stderr", value.Text(""))}}, nil
+	return tasks.Outcome{Result: value.Exact{Node: value.Set(result, "stderr", value.Text(""))}}, nil
 }

@@ -4,12 +4,14 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
+	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/run/wire"
 )
 
@@ -20,6 +22,10 @@ const uploadPart = 4 << 20
 func (s *step) query(ctx context.Context, q tasks.Query) (*tasks.Met, error) {
 	if ctx == nil {
 		return nil, errors.New("the name of a handler cannot depend on the controller")
+	}
+	if q.Kind != tasks.QueryPrompt && !value.IsUTF8(value.Texts(q.Subjects)) {
+		return nil, &jinja.LimitError{Why: fmt.Sprintf("%q cannot be sent to the controller: %v", q.Subjects,
+			value.ErrNotUTF8)}
 	}
 	q.Task = s.task.ID
 	body, _ := json.Marshal(q) // cannot fail

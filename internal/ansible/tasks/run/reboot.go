@@ -172,5 +172,5 @@ func (s *step) finishReboot(
 
 func rebootedOutcome(took time.Duration) tasks.Outcome {
 	result := value.Set(value.Set(newResult(false), "changed", value.Bool(true)), "rebooted", value.Bool(true))
-	return tasks.Outcome{Result: value.Data{Node: value.Set(result, "elapsed", value.Int(int(took.Seconds())))}}
+	return tasks.Outcome{Result: value.Exact{Node: value.Set(result, "elapsed", value.Int(int(took.Seconds())))}}
 }

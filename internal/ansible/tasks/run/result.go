@@ -67,7 +67,7 @@ func skippedOutcome(why string, condition *yaml.Node) tasks.Outcome {
 	if condition != nil {
 		value.Set(result, "false_condition", value.Text(condition.Value))
 	}
-	return tasks.Outcome{Result: value.Data{Node: result}, Why: why}
+	return tasks.Outcome{Result: value.Exact{Node: result}, Why: why}
 }
 
 // loopResults aggregates the outcomes of a loop's items.
@@ -75,14 +75,30 @@ type loopResults struct {
 	tasks.Outcome
 	results          *yaml.Node
 	changes, outputs []string
-	failures         []string
+	failures, diffs  []string
+	// facts has the last value of each variable of a set_fact whose result nobody reads, and is otherwise nil. To keep the
+	// values of all items would take quadratic memory if they accumulate.
+	facts *yaml.Node
+	index keyIndex
 }
 
-func newLoopResults() *loopResults { return &loopResults{results: value.List()} }
+func newLoopResults(task *tasks.Task) *loopResults {
+	t := &loopResults{results: value.List()}
+	if task.Module == tasks.SetFact && task.Register == "" {
+		t.facts = value.Map()
+	}
+	return t
+}
 
 func (t *loopResults) add(one tasks.Outcome, item *yaml.Node, label string) {
 	result := value.Join(one.Result.Node, item)
-	t.results.Content, t.Diff = append(t.results.Content, result), t.Diff+one.Diff
+	if t.facts != nil {
+		for key, n := range value.Pairs(value.Get(result, tasks.VarFacts)) {
+			t.index.set(t.facts, key.Value, n)
+		}
+		result = value.Only(result, func(key string) bool { return key != tasks.VarFacts })
+	}
+	t.results.Content, t.diffs = append(t.results.Content, result), append(t.diffs, one.Diff)
 	if one.Output != "" {
 		t.outputs = append(t.outputs, label+": "+one.Output)
 	}
@@ -109,7 +125,10 @@ func (t *loopResults) summarize() tasks.Outcome {
 		value.Set(result, "msg", value.Text("All items skipped"))
 		t.Why = "no item to run"
 	}
-	t.Result.Node = result
+	if t.facts != nil {
+		value.Set(result, tasks.VarFacts, t.facts) // for the other hosts of run_once
+	}
+	t.Result.Node, t.Diff = result, strings.Join(t.diffs, "")
 	return t.Outcome
 }
 

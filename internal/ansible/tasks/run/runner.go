@@ -33,6 +33,7 @@ type Runner struct {
 	catalog   tasks.Catalog
 	templates variables.Templates
 	state     tasks.State
+	assigned  keyIndex // of state.Set
 	progress
 }
 

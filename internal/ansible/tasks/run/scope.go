@@ -32,6 +32,9 @@ func (s *step) newScope(item *yaml.Node) *variables.Scope {
 		},
 	}
 	scope.Special = func(name string) (*yaml.Node, error) {
+		if !s.mayBeMagic(name) { // spares a search through all variables
+			return nil, nil
+		}
 		if n, _ := scope.Defined(name); n != nil {
 			return nil, nil
 		}
@@ -56,6 +59,11 @@ func (p *play) maskDerived(from, made string) {
 	if p.Engine.Masked(from) != from && p.Engine.Masked(made) == made {
 		p.Engine.Mask.Add(made)
 	}
+}
+
+func (s *step) mayBeMagic(name string) bool {
+	return strings.HasPrefix(name, tasks.FactPrefix) || value.Get(s.Settings.Magic, name) != nil ||
+		slices.Contains([]string{tasks.VarHostVars, tasks.VarLeader, "play_hosts", "role_names"}, name)
 }
 
 // magicVariable returns one of Ansible's magic variables, or nil.

@@ -66,7 +66,7 @@ type includedBody struct {
 }
 
 func (s *step) locateBody(b includedBody) location {
-	link := tasks.Link{Task: s.task.ID, Index: b.Index, Item: value.Data{Node: b.Item}}
+	link := tasks.Link{Task: s.task.ID, Index: b.Index, Item: value.Exact{Node: b.Item}}
 	inner := s.at.withPosition(within, b.Index, b.Body.ID).withLink(link)
 	inner.Frame = s.at.Include(s.task).Item(b.Item)
 	return inner
@@ -157,9 +157,10 @@ func (s *step) runControlAction(scope *variables.Scope) (tasks.Outcome, error) {
 	case tasks.Validate:
 		return s.validateArguments(scope)
 	case tasks.SetFact:
+		scope.ShareRendered(s.findAssigned)
 		args, err := s.task.Arguments(scope)
 		facts := value.Only(args, func(name string) bool { return name != "cacheable" })
-		return tasks.Outcome{Result: value.Data{Node: value.Set(newResult(false), tasks.VarFacts, facts)}}, err
+		return tasks.Outcome{Result: value.Exact{Node: value.Set(newResult(false), tasks.VarFacts, facts)}}, err
 	}
 	args, err := tasks.Decode[*tasks.FailArgs](s.catalog, s.task, scope)
 	if err != nil {
@@ -169,7 +170,7 @@ func (s *step) runControlAction(scope *variables.Scope) (tasks.Outcome, error) {
 }
 
 func messageOutcome(fails bool, msg *yaml.Node) tasks.Outcome {
-	return tasks.Outcome{Result: value.Data{Node: value.Set(newResult(fails), "msg", msg)}}
+	return tasks.Outcome{Result: value.Exact{Node: value.Set(newResult(fails), "msg", msg)}}
 }
 
 func (s *step) runAssert(scope *variables.Scope) (tasks.Outcome, error) {
@@ -259,7 +260,7 @@ func (s *step) runDebug(scope *variables.Scope) (tasks.Outcome, error) {
 		return tasks.Outcome{}, err
 	}
 	result := value.Set(newResult(false), args.Var, n)
-	return tasks.Outcome{Result: value.Data{Node: result}, Output: args.Var + ": " + formatValue(n)}, nil
+	return tasks.Outcome{Result: value.Exact{Node: result}, Output: args.Var + ": " + formatValue(n)}, nil
 }
 
 func (s *step) includeVars(scope *variables.Scope) (tasks.Outcome, error) {
@@ -291,7 +292,7 @@ func (s *step) includeVars(scope *variables.Scope) (tasks.Outcome, error) {
 	if s.task.Register != "" {
 		value.Set(result, tasks.VarFacts, renderEach(s.newScope(nil), s.Layers[id]))
 	}
-	return tasks.Outcome{Result: value.Data{Node: result}}, nil
+	return tasks.Outcome{Result: value.Exact{Node: result}}, nil
 }
 
 // renderEach renders the variables that the host has been sent, and marks the others.

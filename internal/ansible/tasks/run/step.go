@@ -38,6 +38,7 @@ type step struct {
 	noLog  bool
 	ignore bool       // ignore_errors applies to its failure
 	result *yaml.Node // set once the step has finished
+	saved  savepoint
 
 	ctx       context.Context // for the queries of templates
 	warnings  []string        // of the module that has run last
@@ -60,14 +61,15 @@ func (s *step) run(ctx context.Context) error {
 	}
 	var end func()
 	s.status, end = s.Engine.Announce(s.frame.Role().FullName(), s.name)
-	rest, former := s.Engine.Unbounded(), s.state.Clone()
+	s.saveState()
+	rest := s.Engine.Unbounded()
 	outcome, err := s.runLoop(ctx)
 	rest()
 	end()
 	if err != nil {
 		return err
 	}
-	if err := s.takeEffect(outcome.Result.Node, former); err != nil {
+	if err := s.takeEffect(outcome.Result.Node); err != nil {
 		outcome = errorOutcome(err)
 	}
 	s.registerResult(outcome.Result.Node)
@@ -75,14 +77,14 @@ func (s *step) run(ctx context.Context) error {
 }
 
 // takeEffect keeps facts and notifies by the result of the whole task, not of its items.
-func (s *step) takeEffect(result *yaml.Node, former tasks.State) error {
+func (s *step) takeEffect(result *yaml.Node) error {
 	if !hasFlag(result, "skipped") {
 		s.noteRoleBegun()
 	}
 	switch loop := s.task.Loop; {
 	case hasFlag(result, "failed"),
 		loop != nil && !jinja.Truth(loop.Items): // Ansible runs with_items: "" once, and keeps nothing
-		s.state = former
+		s.restoreState()
 	case hasFlag(result, "changed"):
 		for _, item := range s.ranItems {
 			if err := s.notifyHandlers(item); err != nil {
@@ -141,7 +143,7 @@ func (s *step) runLoop(ctx context.Context) (tasks.Outcome, error) {
 	if s.task.Loop == nil {
 		return s.runItem(ctx, tasks.Link{Task: s.task.ID})
 	}
-	all := newLoopResults()
+	all := newLoopResults(s.task)
 	for index, item := range items {
 		scope := s.newScope(item)
 		if pause, _ := evalSeconds(scope, s.task.Loop.Pause, 0); index > 0 { // an invalid pause counts as 0
@@ -150,7 +152,7 @@ func (s *step) runLoop(ctx context.Context) (tasks.Outcome, error) {
 			}
 		}
 		s.applyNoLog(scope)
-		outcome, err := s.runItem(ctx, tasks.Link{Task: s.task.ID, Index: index, Item: value.Data{Node: item}})
+		outcome, err := s.runItem(ctx, tasks.Link{Task: s.task.ID, Index: index, Item: value.Exact{Node: item}})
 		if err != nil {
 			return outcome, err
 		}
@@ -253,7 +255,7 @@ func (s *step) runAttempt(ctx context.Context, link tasks.Link, attempt int) (ta
 	if s.registerResult(result); hasFlag(result, "skipped") {
 		return outcome, nil
 	}
-	s.storeFacts(result)
+	s.storeFacts(result, s.task.Module == tasks.SetFact)
 	for i, conditions := range [][]*yaml.Node{s.task.ChangedWhen, s.task.FailedWhen} {
 		if conditions == nil {
 			continue

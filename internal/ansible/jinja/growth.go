@@ -1,0 +1,79 @@
+package jinja
+
+import (
+	"slices"
+	"weak"
+
+	"gopkg.in/yaml.v3"
+)
+
+// A loop of set_fact with "l + [item]" or "m | combine(...)" hands a template its own former result. To check and copy
+// all of that for each item would take quadratic time, and quadratic memory where the results are registered. So the
+// next result shares the items of the former one, and only what was added is checked and copied.
+
+// extent is how large and how deeply nested the items of a value are.
+type extent struct{ size, depth int }
+
+// formerResult is the last list or mapping that a template has returned.
+type formerResult struct {
+	node weak.Pointer[yaml.Node]
+	extent
+}
+
+// takeFormer gives this evaluation alone the right to append to the template's former result.
+func (r *run) takeFormer() {
+	if former := r.template.former.Swap(nil); former != nil {
+		r.former, r.formerExtent = former.node.Value(), former.extent
+	}
+}
+
+// continuesFormer reports whether v begins with the very items of the former result.
+func (r *run) continuesFormer(v *yaml.Node) bool {
+	if r.former == nil || v.Kind != r.former.Kind || len(v.Content) < len(r.former.Content) {
+		return false
+	}
+	return v == r.former || slices.Equal(v.Content[:len(r.former.Content)], r.former.Content)
+}
+
+// copyResult returns the plain copy of a value that the template writes first.
+func (r *run) copyResult(v *yaml.Node) *yaml.Node {
+	if len(v.Content) == 0 || v.Tag == tagLoop || r.template.mutates || r.depth > 0 {
+		return dropOmitted(plainCopy(v))
+	}
+	_, measured := r.measure(v)
+	added := *v
+	var shared []*yaml.Node
+	if r.continuesFormer(v) {
+		shared, added.Content = r.former.Content, v.Content[len(r.former.Content):]
+	}
+	result := dropOmitted(plainCopy(&added))
+	result.Content = append(shared, result.Content...)
+	if len(result.Content) > 0 {
+		r.template.former.Store(&formerResult{weak.Make(result), measured})
+	}
+	return result
+}
+
+// measure returns the first undefined value within v, and the extent of its items. It fails if v is too large to walk.
+func (r *run) measure(v *yaml.Node) (missing *yaml.Node, all extent) {
+	var walk func(*yaml.Node, int)
+	walk = func(v *yaml.Node, depth int) {
+		all.size, all.depth = all.size+len(v.Value)+itemBytes, max(all.depth, depth)
+		items := v.Content
+		if r.continuesFormer(v) {
+			all.size, all.depth = all.size+r.formerExtent.size, max(all.depth, depth+r.formerExtent.depth)
+			items = items[len(r.former.Content):]
+		}
+		checkSize(all.size)
+		failUnless(all.depth < maxDepth, "a value is nested too deeply, or contains itself")
+		if missing == nil && v.Tag == tagUndefined {
+			missing = v
+		}
+		for _, item := range items {
+			walk(item, depth+1)
+		}
+	}
+	walk(v, 0)
+	all.size -= itemBytes
+	return missing, all
+}
