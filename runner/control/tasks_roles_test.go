@@ -205,7 +205,7 @@ func TestTasksForOtherSystemsGetNoWarning(t *testing.T) {
 		{"- {yum: , when: \"ansible_facts['os_family'] == 'RedHat' and ansible_fips\"}", hosts, silent},
 		{"- {block: [{yum: }], when: \"ansible_distribution in ['CentOS', 'Fedora']\"}", hosts, silent},
 		{"- {include_tasks: yum.yml, when: ansible_facts.os_family != 'Debian'}", hosts, silent},
-		{"- {yum: , when: ansible_distribution == 'Ubuntu'}", hosts, warned},
+		{"- {yum: , when: ansible_distribution == 'Ubuntu'}", hosts, "this will fail on Ubuntu: "},
 		{"- {yum: , when: ansible_pkg_mgr == 'yum' or ansible_fips}", hosts, warned},
 		{"- {yum: , when: ansible_facts.fips is defined}", hosts, warned},
 		{"- {yum: , when: ansible_pkg_mgr == 'yum'}", hosts + "[web]\nb\n", warned},

@@ -9,6 +9,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/ansible/variables"
 	"github.com/pgrun/pgrun/internal/base/osfile"
 	"github.com/pgrun/pgrun/internal/base/wildcard"
 )
@@ -20,8 +21,13 @@ func (r *taskScan) loadLeniently(exact bool, read func()) {
 		read()
 		return
 	}
+	r.loadGuessed(true, read)
+}
+
+// loadGuessed turns the errors of read into warnings. Without isWild, what is unsupported is left to the walk.
+func (r *taskScan) loadGuessed(isWild bool, read func()) {
 	problems := r.Library.Problems
-	r.Library.Problems, r.Library.Guessing = &config.Problems{}, true
+	r.Library.Problems, r.Library.Guessing = &config.Problems{}, isWild
 	read()
 	err := r.Library.Problems.Err()
 	r.Library.Problems, r.Library.Guessing = problems, false
@@ -105,10 +111,24 @@ func (r *taskScan) includeTasks(f tasks.Frame, inner location) {
 		if !exact && (!isYAML(path) || strings.HasSuffix(path, "/"+written) || filepath.Base(path) == "main.yml") {
 			continue
 		}
-		var body *tasks.Task
-		r.loadLeniently(exact, func() { body = r.source.TasksBody(path, f) })
-		r.visitBody(tasks.TasksKey(f, path), body, inner)
+		if exact {
+			r.visitBody(tasks.TasksKey(f, path), r.source.TasksBody(path, f), inner)
+		} else {
+			r.includeGuessedTasks(f, path, inner)
+		}
 	}
+}
+
+// includeGuessedTasks walks a file that a computed name may yield, such as setup-{{ ansible_os_family }}.yml.
+func (r *taskScan) includeGuessedTasks(f tasks.Frame, path string, inner location) {
+	chosen := r.findReachOfFile(f, path)
+	isOther := chosen == reach{never, never}
+	inner.reach = reach{max(inner.reach[0], chosen[0]), max(inner.reach[1], chosen[1])}
+	inner.foreign = inner.foreign || isOther && r.isClusterHost()
+	var body *tasks.Task
+	isWild := slices.Contains(chosen[:], maybe) || isOther && !strings.Contains(path, "/"+variables.FolderTasks+"/")
+	r.loadGuessed(isWild, func() { body = r.source.TasksBody(path, f) })
+	r.visitBody(tasks.TasksKey(f, path), body, inner)
 }
 
 func (r *taskScan) includeRole(f tasks.Frame, inner location) {
@@ -118,7 +138,7 @@ func (r *taskScan) includeRole(f tasks.Frame, inner location) {
 		r.visitBody(tasks.RoleKey(r.task, args), r.source.RoleBody(r.task, args, f), inner)
 		return
 	}
-	inner.uncertain, inner.conditional = true, true
+	inner.uncertain, inner.conditional, inner.reach = true, true, inner.reach.atBest(maybe)
 	for _, args := range r.possibleRoles(f) {
 		var body *tasks.Task
 		r.loadLeniently(false, func() { body = r.source.RoleBody(r.task, args, f) })

@@ -40,10 +40,10 @@ type Planner struct {
 	local            bool                    // a task runs on the controller, and may write files there
 	changes          int                     // how many tasks have run on the controller
 	began            time.Time
-	found, temporary nameSet      // the paths that find and tempfile have returned on the controller
-	fetched          nameSet      // the files that hosts have sent
-	reported         map[int]bool // the tasks of Library.Unsupported that are certain to run
-	foreign          map[int]bool // the tasks that are for other systems than those of all their hosts
+	found, temporary nameSet        // the paths that find and tempfile have returned on the controller
+	fetched          nameSet        // the files that hosts have sent
+	gaps             map[string]gap // by position and message
+	foreign          map[int]bool   // the tasks that are for other systems than those of all their hosts
 }
 
 type nameSet map[string]bool
@@ -58,6 +58,7 @@ type host struct {
 	anySet       bool    // a set_fact has computed variable names
 	included     []tasks.Layer
 	isController bool
+	hasFacts     bool                // a task gathers them
 	registered   map[string]string   // by variable, the module whose result it holds
 	readFacts    nameSet             // the results whose ansible_facts a task may read
 	assigned     map[string][]string // by variable, the strings that set_fact is known to give it
@@ -78,7 +79,7 @@ func (p *Planner) hostFor(h *inventory.Host) *host {
 	if p.hosts == nil {
 		p.hosts, p.files, p.barriers = map[string]*host{}, map[string]*file{}, map[int]bool{}
 		p.referenced, p.shares, p.secrets = nameSet{}, nameSet{}, nameSet{}
-		p.began, p.fetched, p.reported = time.Now(), nameSet{}, map[int]bool{}
+		p.began, p.fetched = time.Now(), nameSet{}
 		p.found, p.temporary, p.foreign = nameSet{}, nameSet{}, map[int]bool{}
 	}
 	if p.hosts[h.Name] == nil {
@@ -100,6 +101,9 @@ func (p *Planner) Assign(ctx context.Context, play *taskload.Play, h *inventory.
 	a.walkUntilStable(ctx)
 	for _, problem := range a.walked.invalid { // earlier walks did not know all variables
 		p.reportUnsupported(problem.Pos, problem.Message, !problem.Warning)
+	}
+	for _, g := range a.walked.gaps {
+		p.mergeGap(g)
 	}
 	return a
 }
@@ -131,14 +135,7 @@ func (p *Planner) Finish() []string {
 			p.Library.Problems.Add(problem.Pos, "", "%s", problem.Message)
 		}
 	}
-	for id, problems := range p.Library.Unsupported {
-		if p.foreign[id] && !p.reported[id] {
-			continue
-		}
-		for _, problem := range problems {
-			p.reportUnsupported(problem.Pos, problem.Message, p.reported[id])
-		}
-	}
+	p.reportGaps()
 	return p.referenced.sorted()
 }
 

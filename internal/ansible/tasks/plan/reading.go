@@ -190,11 +190,11 @@ func (r *taskScan) scanLiteral(n *yaml.Node) {
 func (r *taskScan) scanTemplate(n *yaml.Node, form jinja.Form) {
 	t, err := r.Library.Parse(n.Value, jinja.Options{Form: form})
 	if err != nil {
-		r.reportUnsupported(r.Library.Files.Pos(n), err.Error(), !r.conditional)
+		r.recordBadSource(r.Library.Files.Pos(n), err, surely)
 		return
 	}
 	if unknown := t.Unknown(); unknown != nil {
-		r.reportUnsupported(r.Library.Files.Pos(n), unknown.Error(), false)
+		r.recordBadSource(r.Library.Files.Pos(n), unknown, maybe)
 	}
 	r.warnOfLackingFacts(t.Uses(), r.Library.Files.Pos(n))
 	r.scanParsed(t, n.Value)

@@ -176,7 +176,7 @@ func (r *taskScan) readDelimiters() jinja.Options {
 // only a warning. The task then fails at run time if it does use the file.
 func (w *walker) reportFileError(pos config.Pos, exact bool, err error) {
 	if exact {
-		w.reportUnsupported(pos, err.Error(), !w.scan.conditional)
+		w.scan.recordBadSource(pos, err, surely)
 	} else {
 		w.Library.Problems.Warn(pos, "", "a task will fail if its templated file name resolves to this file: %v", err)
 	}

@@ -47,6 +47,8 @@ type walker struct {
 	mayEnd    bool             // an earlier meta task may have ended the play
 	asked     map[int][]string // see Assignment
 	invalid   []config.Problem // the arguments that their specs do not allow
+	gaps      []gap
+	afterEnds reach // what the earlier meta tasks leave of the play
 	permits   map[permit]bool
 	uploadsTo map[int][]destination // by task ID
 }
@@ -60,6 +62,7 @@ type location struct {
 	unevaluated bool // do not evaluate anything
 	handler     bool
 	foreign     bool // it is for another system than the host's
+	reach       reach
 }
 
 func (a *Assignment) newWalker(ctx context.Context) *walker {
@@ -88,7 +91,9 @@ func (w *walker) visitPlay() {
 
 func (w *walker) visitHandlers(block *tasks.Task, f tasks.Frame) {
 	if block != nil {
-		w.visitTask(block, location{Frame: f, parent: w.play.Root, uncertain: true, conditional: true, handler: true})
+		w.visitTask(block, location{
+			Frame: f, parent: w.play.Root, uncertain: true, conditional: true, handler: true, reach: reach{maybe, maybe},
+		})
 	}
 }
 
@@ -101,6 +106,9 @@ func (w *walker) visitTask(t *tasks.Task, at location) {
 		for _, inner := range t.Children() {
 			here := at
 			here.conditional = at.conditional || slices.Contains(t.Rescue, inner)
+			if len(t.Rescue) > 0 {
+				here.reach = at.reach.atBest(maybe)
+			}
 			w.visitTask(inner, here)
 		}
 		if t.Role != nil && t.Role.Included && !at.handler {
@@ -133,7 +141,6 @@ func (w *walker) visitLeaf(t *tasks.Task, at location) *taskScan {
 	if live {
 		r.uncertain = r.uncertain || !sure || r.frame.IgnoreErrors != nil
 		r.conditional = r.conditional || t.Loop != nil
-		w.reported[t.ID] = w.reported[t.ID] || !r.conditional
 		r.scanTask()
 		for _, item := range r.loopItems() {
 			r.scanItem(item)
@@ -153,12 +160,15 @@ func (r *taskScan) scanItem(vars *yaml.Node) {
 	if live {
 		// Conditions and loops whose values are known before the run leave no doubt either.
 		certain := sure && !r.at.uncertain && !r.mayEnd && (vars == nil || vars.Content[1].Tag != tagUnknown)
-		r.reported[r.task.ID] = r.reported[r.task.ID] || certain
+		r.recordGaps(f, certain || !r.conditional)
 		if r.task.Module == tasks.Validate {
 			r.checkArguments(f, certain && r.frame.IgnoreErrors == nil && r.task.FailedWhen == nil)
 		}
 		inner := r.at
 		inner.conditional = r.conditional
+		if r.task.Includes() {
+			inner.reach = r.findReach(f)
+		}
 		inner.Frame, inner.parent, inner.uncertain = r.at.Include(r.task).Item(vars), r.task, r.uncertain || !sure
 		r.scanLookups(f, true)
 		r.recordDelegates(f)
@@ -179,7 +189,9 @@ func (r *taskScan) scanAction(f tasks.Frame, inner location) {
 		}
 		r.host.anySet = r.host.anySet || t.ComputesNames()
 	case tasks.Meta:
-		r.mayEnd = r.mayEnd || strings.HasPrefix(cmp.Or(value.Get(t.Args, "action"), t.Args).Value, "end_")
+		if strings.HasPrefix(cmp.Or(value.Get(t.Args, "action"), t.Args).Value, "end_") {
+			r.recordEnd(f)
+		}
 	case tasks.Fetch:
 		r.recordDestination(f)
 		r.local = true
@@ -197,6 +209,7 @@ func (r *taskScan) scanAction(f tasks.Frame, inner location) {
 		if fact := tasks.FactOf(t.Module); fact != "" {
 			r.host.set[fact] = true
 		}
+		r.host.hasFacts = r.host.hasFacts || t.Module == tasks.Setup
 		r.scanSources(f, inner.uncertain)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
 	"github.com/pgrun/pgrun/internal/ansible/value"
@@ -79,9 +80,27 @@ func (p *Play) checkAgainstModule(t *tasks.Task, spec module.Spec, key *yaml.Nod
 			p.addProblem(key, "the meta module does not accept templates")
 		}
 	}
-	for _, fault := range spec.Check(t.Args, t.MoreArgs == nil && (!p.hasDefaults || t.Steers())) {
+	for _, fault := range spec.Check(p.setAsideOmittable(t, spec), t.MoreArgs == nil && (!p.hasDefaults || t.Steers())) {
 		p.addUnsupported(cmp.Or(fault.Node, key), fault.Error())
 	}
+}
+
+// setAsideOmittable returns the parameters without the unknown ones that may be omitted. Ansible drops those before a
+// module sees them, so roles pass the parameters of other systems that way.
+func (p *Play) setAsideOmittable(t *tasks.Task, spec module.Spec) *yaml.Node {
+	if t.Steers() || t.Module == tasks.ImportRole || t.Module == tasks.ImportTasks {
+		return t.Args
+	}
+	kept, known := value.Map(), spec.Parameters()
+	for key, n := range value.Pairs(t.Args) {
+		if !value.IsTemplate(n) || slices.Contains(known, key.Value) {
+			kept.Content = append(kept.Content, key, n)
+			continue
+		}
+		problem := config.Problem{Pos: p.Files.Pos(key), Message: spec.RejectParameter(key.Value).Error()}
+		p.Omittable[t.ID] = append(p.Omittable[t.ID], Omittable{problem, n})
+	}
+	return kept
 }
 
 // extractApply moves the keywords in an include's "apply" parameter to t.Apply.
@@ -207,8 +226,8 @@ func wordLength(text string) (int, error) {
 // jinjaTagEnd returns the index of the last character of the Jinja tag at the start of text, or 0 if there is none.
 func jinjaTagEnd(text string) int {
 	for _, pair := range [][2]string{{"{{", "}}"}, {"{%", "%}"}, {"{#", "#}"}} {
-		if end := strings.Index(text, pair[1]); end > 0 && strings.HasPrefix(text, pair[0]) {
-			return end + 1
+		if strings.HasPrefix(text, pair[0]) {
+			return strings.Index(text, pair[1]) + 1
 		}
 	}
 	return 0

@@ -119,7 +119,7 @@ func (p *Play) parseModuleDefaults(n *yaml.Node) *yaml.Node {
 			name = spec.Names[0]
 		} else if name != tasks.GroupPostgreSQL {
 			p.Problems.Warn(p.Files.Pos(key), "module_defaults", "pgrun has no module %q%s", name,
-				spelling.Suggest(name, p.Catalog.Names()))
+				spelling.SuggestTypo(name, p.Catalog.Names()))
 		}
 		if !value.IsMap(args) {
 			p.addUnsupported(args, "module_defaults: write the parameters as a mapping, whose values may be templates")

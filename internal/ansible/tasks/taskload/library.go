@@ -34,6 +34,10 @@ type Library struct {
 	Named     []string // the variables that were read while loading the playbook
 	// Unsupported holds, by task ID, what pgrun lacks to run a task. That is an error only if the task is certain to run.
 	Unsupported map[int][]config.Problem
+	// Omittable holds, by task ID, the parameters that pgrun lacks and whose templates may yield omit.
+	Omittable map[int][]Omittable
+	// Unhandled holds the entries of notify that name no handler. A task fails only when it notifies one.
+	Unhandled map[*yaml.Node]config.Problem
 	// Guessing is set while a file is loaded that no task may ever use. All its faults then go to Problems.
 	Guessing bool
 
@@ -48,10 +52,17 @@ type Library struct {
 	keys          map[*yaml.Node]string // the key of each node in sources
 }
 
+// Omittable is a parameter that is a fault unless its value is omit.
+type Omittable struct {
+	config.Problem
+	Value *yaml.Node
+}
+
 // NewLibrary returns an empty Library.
 func NewLibrary(files *config.Files, problems *config.Problems) *Library {
 	return &Library{
 		Files: files, Problems: problems, Catalog: tasks.NewCatalog(), Unsupported: map[int][]config.Problem{},
+		Omittable: map[int][]Omittable{}, Unhandled: map[*yaml.Node]config.Problem{},
 		pluginDirs: map[string]bool{}, pythonModules: map[string]string{},
 	}
 }

@@ -2,12 +2,14 @@ package taskload
 
 import (
 	"cmp"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/ansible/variables"
@@ -220,7 +222,7 @@ func displayPath(path string) string {
 	return strings.TrimPrefix(path, here+"/")
 }
 
-// checkNotified reports each "notify" entry that matches no handler. It skips the check if more handlers may be loaded
+// checkNotified records each "notify" entry that matches no handler. It skips the check if more handlers may be loaded
 // at run time.
 func (p *Play) checkNotified() {
 	var names []string
@@ -236,7 +238,8 @@ func (p *Play) checkNotified() {
 	})
 	for _, n := range p.notified {
 		if !open && !value.IsTemplate(n) && !slices.Contains(names, n.Value) {
-			p.addProblem(n, "notify: the play has no handler %q%s", n.Value, spelling.Suggest(n.Value, names))
+			why := fmt.Sprintf("notify: the play has no handler %q%s", n.Value, spelling.Suggest(n.Value, names))
+			p.Unhandled[n] = config.Problem{Pos: p.Files.Pos(n), Message: why}
 		}
 	}
 }

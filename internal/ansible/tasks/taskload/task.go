@@ -105,7 +105,7 @@ func (p *Play) reportUnknownKey(key *yaml.Node, lacks string, known []string) {
 		p.addUnsupported(key, fmt.Sprintf("pgrun has no module %q: %s", key.Value, instead))
 		return
 	}
-	hint := spelling.Suggest(short, known)
+	hint := spelling.SuggestTypo(short, known)
 	hint = cmp.Or(hint, ": docs/ansible.md lists what is supported")
 	p.addUnsupported(key, fmt.Sprintf("%s %q%s", lacks, key.Value, hint))
 }
