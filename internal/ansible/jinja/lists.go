@@ -133,21 +133,36 @@ func minOrMax(c *call) *yaml.Node {
 	return firstOrLast(c)
 }
 
-// hashKey returns a string that is identical for equal values.
-func hashKey(v *yaml.Node) string {
+// valueKey is identical for equal values.
+type valueKey struct {
+	text   string
+	isText bool
+}
+
+func hashKey(v *yaml.Node) valueKey {
+	switch {
+	case value.IsText(v):
+		return valueKey{v.Value, true}
+	case isNumber(v):
+		return valueKey{text: repr(v)}
+	}
 	v = plainCopy(v)
 	value.Walk(v, func(n *yaml.Node) {
 		if value.IsMap(n) {
 			n.Content = sortByKey(n).Content
 		}
 	})
-	return repr(v)
+	return valueKey{text: repr(v)}
 }
 
 func uniqueBy(all []*yaml.Node, key keyFunc) *yaml.Node {
-	seen := map[string]int{}
+	seen := make(map[valueKey]int, len(all))
 	return value.List(slices.DeleteFunc(all, func(v *yaml.Node) bool {
-		id := hashKey(key(v))
+		by := key(v)
+		if len(by.Content) == 1 { // a single value is much cheaper to hash
+			by = by.Content[0]
+		}
+		id := hashKey(by)
 		seen[id]++
 		return seen[id] > 1
 	})...)
@@ -156,7 +171,7 @@ func uniqueBy(all []*yaml.Node, key keyFunc) *yaml.Node {
 // setOperation implements filters such as union and difference. Unlike Python's sets, it preserves the order of items.
 func setOperation(c *call) *yaml.Node {
 	const left, right, both = 1, 2, 3
-	where := map[string]int{}
+	where := make(map[valueKey]int, len(c.in.Content))
 	for side, list := range []*yaml.Node{c.in, c.requiredArg(0)} {
 		for _, v := range itemsOf(list) {
 			where[hashKey(v)] |= left << side
@@ -165,9 +180,12 @@ func setOperation(c *call) *yaml.Node {
 	wanted := map[string][]int{
 		"union": {left, right, both}, "intersect": {both}, "difference": {left}, "symmetric_difference": {left, right},
 	}[c.name]
-	return uniqueBy(slices.DeleteFunc(append(itemsOf(c.in), itemsOf(c.requiredArg(0))...), func(v *yaml.Node) bool {
-		return !slices.Contains(wanted, where[hashKey(v)])
-	}), c.sortKey(nil, true))
+	return value.List(slices.DeleteFunc(append(itemsOf(c.in), itemsOf(c.requiredArg(0))...), func(v *yaml.Node) bool {
+		id := hashKey(v)
+		side := where[id]
+		delete(where, id) // only the first one stays
+		return !slices.Contains(wanted, side)
+	})...)
 }
 
 func sumFilter(c *call) *yaml.Node {
