@@ -27,12 +27,18 @@ type format3Upgrade struct {
 func TestUpgradeOfFormat3(t *testing.T) {
 	t.Parallel()
 	former := harness.BuildRelease(t, format3)
-	t.Run("finish", func(t *testing.T) { upgradeByFormat3(t, former).finishUpgrade(t) })
-	t.Run("rollback", func(t *testing.T) { upgradeByFormat3(t, former).rollBack(t) })
+	t.Run("finish", func(t *testing.T) { upgradeByFormer(t, "format-3", former).finishUpgrade(t) })
+	t.Run("rollback", func(t *testing.T) { upgradeByFormer(t, "format-3", former).rollBack(t) })
 }
 
-func upgradeByFormat3(t *testing.T, former harness.FormerRelease) format3Upgrade {
-	c := harness.StartLab(t, lab.Config{Name: "format-3", Extras: lab.Extras{Stage: "former"}})
+// TestUpgradeOfFormat7 finishes a procedure that the last release has left open.
+func TestUpgradeOfFormat7(t *testing.T) {
+	t.Parallel()
+	upgradeByFormer(t, "upgrade-7", harness.BuildRelease(t, format7)).finishUpgrade(t)
+}
+
+func upgradeByFormer(t *testing.T, name string, former harness.FormerRelease) format3Upgrade {
+	c := harness.StartLab(t, lab.Config{Name: name, Extras: lab.Extras{Stage: "former"}})
 	c.RewriteInventory(t, "postgres_version: 17", "postgres_version: 15")
 	former.Run(t, c, "site.yml")
 	fixturelab.PrepareHosts(t, c.Databases()...)

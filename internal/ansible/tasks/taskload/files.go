@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/pyregexp"
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/ansible/vault"
 	"github.com/pgrun/pgrun/internal/base/inputfile"
 	"github.com/pgrun/pgrun/internal/base/osfile"
 )
@@ -25,7 +26,7 @@ type fileVersion struct {
 }
 
 func readVersion(path string) fileVersion {
-	content, _ := inputfile.ReadText(path) // loading reports the error
+	content, _ := vault.ReadFile(path, inputfile.MaxSize) // loading reports the error
 	return fileVersion{path, sha1.Sum(content)}
 }
 
