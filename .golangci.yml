@@ -262,6 +262,7 @@ linters:
             - github.com/pgrun/pgrun/internal
             - github.com/pgrun/pgrun/modules/quote
             - github.com/pgrun/pgrun/runner/consult
+            - github.com/pgrun/pgrun/runner/costrule
             - github.com/pgrun/pgrun/modules
             - github.com/pgrun/pgrun/runner$
             - github.com/pgrun/pgrun/runner/worker
@@ -289,7 +290,6 @@ linters:
             - github.com/pgrun/pgrun/advice
             - github.com/pgrun/pgrun/internal
             - github.com/pgrun/pgrun/modules/quote
-            - github.com/pgrun/pgrun/runner/consult
             - github.com/pgrun/pgrun/inventory$
             - github.com/pgrun/pgrun/modules
             - github.com/pgrun/pgrun/playbooks$

@@ -64,8 +64,11 @@ func ParseRequest(given map[string]string) Request {
 	}
 }
 
-// DataFaults and FormerHosts are the checks that the operator can override with -e ignore.
-const DataFaults, FormerHosts = "faults", "former-hosts"
+// The checks that the operator can override with -e ignore.
+const (
+	DataFaults  = "faults"
+	FormerHosts = "former-hosts"
+)
 
 func validIgnore(_ *runner.View, value string) error {
 	for check := range strings.SplitSeq(value, ",") {
