@@ -11,8 +11,9 @@ import (
 )
 
 var (
-	soundsSecret = regexp.MustCompile(`(?i)passw|passphrase|pass$|pass[_-]|pasw|psw|pwd|secret|token|credential|(?:private|api|access|ca)[_-]?key`)
-	harmless     = regexp.MustCompile(`(?i)[_-](?:file|path|encryption)$|bypass$`)
+	soundsSecret = regexp.MustCompile(`(?i)passw|passphrase|pass$|pass[_-]|pasw|psw|pwd|` +
+		`secret|token|credential|(?:private|api|access|ca)[_-]?key`)
+	harmless = regexp.MustCompile(`(?i)[_-](?:file|path|encryption)$|bypass$`)
 
 	keyBefore = regexp.MustCompile(`([\w.-]+)["']?\s*[:=]\s*`)
 	keyAlone  = regexp.MustCompile(`^\s*(?:- +)*([\w.-]+) +(?:[^\s:#]|#\S)`)

@@ -130,18 +130,21 @@ func waldumpRead(_ modules.Command, args []string) bool {
 
 // ipRead reports whether an ip(8) command only lists addresses or neighbours.
 func ipRead(_ modules.Command, args []string) bool {
-	return slices.Equal(args, []string{"-json", "address"}) || len(args) == 5 && slices.Equal(args[:4], []string{"-json", "neigh", "show", "to"})
+	return slices.Equal(args, []string{"-json", "address"}) || len(args) == 5 && slices.Equal(args[:4], []string{"-json",
+		"neigh", "show", "to"})
 }
 
 // nftRead reports whether an nft command only lists a table. It rejects command separators, because they could hide a
 // second command in an argument.
 func nftRead(_ modules.Command, args []string) bool {
-	return len(args) == 6 && slices.Equal(args[:4], []string{"--stateless", "--numeric-protocol", "list", "table"}) && !strings.ContainsAny(args[4]+args[5], "; \n{")
+	return len(args) == 6 && slices.Equal(args[:4], []string{"--stateless", "--numeric-protocol", "list", "table"}) &&
+		!strings.ContainsAny(args[4]+args[5], "; \n{")
 }
 
 func journalRead(_ modules.Command, args []string) bool {
 	return !slices.ContainsFunc(args, func(arg string) bool {
-		for _, option := range []string{"--vacuum", "--rotate", "--flush", "--sync", "--relinquish", "--smart", "--update", "--setup", "--cursor-file"} {
+		for _, option := range []string{"--vacuum", "--rotate", "--flush", "--sync", "--relinquish", "--smart", "--update",
+			"--setup", "--cursor-file"} {
 			if strings.HasPrefix(arg, option) {
 				return true
 			}

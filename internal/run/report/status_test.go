@@ -34,7 +34,8 @@ func TestStatus(t *testing.T) {
 			What: advice.Say("no route to host")}}},
 		step("db1", "patroni", "status", runner.Unchanged),
 		fact("db1", "pki", "etcd", "until 2027-12-22"), fact("x1", "etcd", "role", "leader"),
-		fact("db2", "patroni", "role", "replica"), fact("db2", "patroni", "lag", "0.0 MB"), fact("db2", "patroni", "version", "17.5"),
+		fact("db2", "patroni", "role", "replica"), fact("db2", "patroni", "lag", "0.0 MB"), fact("db2", "patroni", "version",
+			"17.5"),
 		fact("db1", "patroni", "role", "leader"), fact("db1", "patroni", "version", "17.5\x1b[2J"),
 		fault("db1", "patroni", "db3 does not answer"), fault("db2", "patroni", "db3 does not answer"),
 		fault("db1", "etcd", "etcd: db3 is not healthy"),
@@ -78,8 +79,10 @@ stock: healthy
 
 // A replica with a full disk stops streaming, which all members report.
 func TestStatusBeginsWithTheCause(t *testing.T) {
-	fault := runner.Event{Event: runner.EventStatus, State: runner.Failed, Host: "db1", Role: "patroni", Why: "db2 does not stream"}
-	cause := runner.Event{Event: runner.EventStatus, State: runner.Failed, Host: "db2", Role: "preflight", Why: "/ is full", Cause: true}
+	fault := runner.Event{Event: runner.EventStatus, State: runner.Failed, Host: "db1", Role: "patroni",
+		Why: "db2 does not stream"}
+	cause := runner.Event{Event: runner.EventStatus, State: runner.Failed, Host: "db2", Role: "preflight",
+		Why: "/ is full", Cause: true}
 	var out bytes.Buffer
 	r := Status(&out, Options{}, nil, []string{"db1", "db2"}, func(string) string { return "orders" })
 	r.Event(fault)

@@ -38,7 +38,8 @@ type Client struct {
 
 // New returns a client for the endpoints, skipping invalid ones.
 func New(send Sender, endpoints ...runner.Address) Client {
-	return Client{Send: send, Endpoints: slices.DeleteFunc(slices.Clone(endpoints), func(a runner.Address) bool { return !a.IsValid() })}
+	return Client{Send: send, Endpoints: slices.DeleteFunc(slices.Clone(endpoints),
+		func(a runner.Address) bool { return !a.IsValid() })}
 }
 
 // header is part of every response.
@@ -120,7 +121,8 @@ func Ctl(member runner.Address) string {
 		return fmt.Sprintf("etcdctl --endpoints=http://127.0.0.1:%d", member.Port())
 	}
 	own := pki.TLS(member)
-	return fmt.Sprintf("etcdctl --endpoints=https://127.0.0.1:%d --cacert=%s --cert=%s --key=%s", member.Port(), own.Authority, own.Certificate, own.Key)
+	return fmt.Sprintf("etcdctl --endpoints=https://127.0.0.1:%d --cacert=%s --cert=%s --key=%s", member.Port(),
+		own.Authority, own.Certificate, own.Key)
 }
 
 // AnswerWithin is how long etcd may take to respond while a service that needs it is running.
@@ -128,7 +130,8 @@ const AnswerWithin = 15 * time.Second
 
 // Known runs the etcd query ask for a preflight check, and reports whether the query succeeded. It retries for a while
 // if the systemd unit is running.
-func Known(ctx context.Context, t *runner.Target, what, unit string, ask func(ctx context.Context, now modules.Reader) error) (bool, error) {
+func Known(ctx context.Context, t *runner.Target, what, unit string, ask func(ctx context.Context,
+	now modules.Reader) error) (bool, error) {
 	// Bounded: one request to etcd.
 	now, _ := checkmode.Now(t.Reader) // check mode's reader does not retry a slow service
 	for end := time.Now().Add(AnswerWithin); ; {

@@ -97,7 +97,8 @@ func PeerMembers(ctx context.Context, get Sender, peer runner.Address) (cluster 
 		members, err = parseMembers(list)
 	}
 	if err != nil || response.Status != statusOK {
-		return 0, nil, &Refusal{Status: response.Status, Message: fmt.Sprintf("status %d at %s", response.Status, peer.URL("/members"))}
+		return 0, nil, &Refusal{Status: response.Status, Message: fmt.Sprintf("status %d at %s", response.Status,
+			peer.URL("/members"))}
 	}
 	return cluster, members, nil
 }
