@@ -68,11 +68,15 @@ func (p *program) main(args []string) (code int) {
 		}
 	}()
 	app := p.newApp()
-	args, err := p.normalizeArgs(app, args)
+	normalized, err := p.normalizeArgs(app, args)
 	if err == nil {
-		err = app.Run(args)
+		err = app.Run(normalized)
 	}
-	return printError(p.stderr, err)
+	code = printError(p.stderr, err)
+	if err != nil && !errors.As(err, new(exitCode)) && printsEvents(app, args) {
+		p.printFailedRecap(err, code)
+	}
+	return code
 }
 
 // printError prints an error and returns its exit code.

@@ -18,6 +18,11 @@
   tags: [etcd]
   roles: [{role: etcd, action: removable}]
 
+- name: check the host's name, and that Patroni keeps etcd
+  hosts: postgres
+  tags: [etcd, patroni, pki]
+  roles: [{role: patroni, action: check-removal}]
+
 - name: check that it can leave Patroni # title: check that the host can leave Patroni
   hosts: postgres
   tags: [patroni]
@@ -37,6 +42,11 @@
   hosts: postgres
   tags: [patroni]
   roles: [{role: patroni, action: forget}]
+
+- name: let Patroni read the addresses of etcd
+  hosts: postgres
+  tags: [etcd]
+  roles: [{role: patroni, action: reread-etcd}]
 
 - name: its membership of etcd # title: remove the host from etcd's members
   hosts: etcd

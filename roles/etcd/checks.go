@@ -148,10 +148,10 @@ func (m *member) inventoryConflict(l api.Member, alone bool) *advice.Problem {
 		Because("it counts toward the quorum").Next("bring %s back into the inventory", nameOf(l))
 	if slices.ContainsFunc(m.view.Peers(), func(p runner.Peer) bool { return p.Name == l.Name }) {
 		return refusal.Next("or, to take it out of etcd and keep its PostgreSQL running, "+
-			"run `pgrun remove-node.yml -t etcd -e host=%s`", memberArg(l)).
+			"run `pgrun remove-node.yml -t etcd -e host=%s`", l.Handle()).
 			Next("then run `sudo systemctl disable --now etcd` on %s", l.Name)
 	}
-	return refusal.Next("or take it out of the cluster: %s", naming.Removal(memberArg(l)))
+	return refusal.Next("or take it out of the cluster: %s", naming.Removal(l.Handle()))
 }
 
 // refuseRenamed returns the refusal for a host that has the address of a member with another name.
@@ -164,21 +164,9 @@ func (m *member) refuseRenamed(l api.Member, host founding.Member, alone bool) *
 		return refusal
 	}
 	published, _ := api.PublishedBy(m.view.Group(Name)[m.view.Place(Name, host.Name)])
-	return refusal.Next("to rename %s after that, run %s", nameOf(l), naming.Removal(memberArg(l))).
+	return refusal.Next("to rename %s after that, run %s", nameOf(l), naming.Removal(l.Handle())).
 		Next("run `sudo %s` on %s", strings.Join(setAsideArgv(published.DataDir, l.ID), " "), nameOf(l)).
 		Next("name it %s in the inventory, and run `pgrun site.yml`", host.Name)
-}
-
-// memberArg returns the string that identifies a member in an operator's command: its name, or its address if it has
-// never started, or else its ID.
-func memberArg(l api.Member) string {
-	if l.Name != "" {
-		return naming.Handle(l.Name)
-	}
-	if known := parseAddresses(l.PeerURLs); len(known) > 0 {
-		return known[0].Host.Addr().String()
-	}
-	return api.Hex(l.ID)
 }
 
 // formatPeerURLs formats a member's peer URLs for a message. The URLs are untrusted: a member can register any number
@@ -196,11 +184,7 @@ func formatPeerURLs(l api.Member) string {
 
 // matchesHost reports whether host, a name or address given by the operator, refers to the member l.
 func (m *member) matchesHost(l api.Member, host string) bool {
-	if l.Name == host || memberArg(l) == host {
-		return true
-	}
-	return slices.ContainsFunc(parseAddresses(l.PeerURLs),
-		func(a runner.Address) bool { return a.Host.Addr().String() == host }) ||
+	return l.IsCalled(host) ||
 		slices.ContainsFunc(m.members, func(known founding.Member) bool { return known.Name == host && l.At(known.Peer) })
 }
 

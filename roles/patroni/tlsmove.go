@@ -5,13 +5,13 @@ package patroni
 import (
 	"context"
 	"fmt"
-	"strconv"
 
 	"github.com/pgrun/pgrun/internal/guard/plaintext"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/maintenance"
+	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
@@ -38,17 +38,11 @@ func (r *run) enableTLSAction(work maintenance.Work) runner.Action {
 			}
 			return "Patroni does not use TLS yet", nil
 		},
-		Rank: func(ctx context.Context, o *runner.Observer) (int, error) {
-			if isLeader, err := member.HoldsLock(ctx, o); err != nil || !isLeader {
-				return 0, err
-			}
-			return 1, nil
-		},
+		Rank: member.RankLeaderLast,
 	}
 }
 
-// enableTLS gives Patroni its configuration with TLS. Patroni reads its settings for etcd only when it starts, and an
-// orderly stop would stop PostgreSQL too. So it is killed, and systemd starts it again beside the running server. That
+// enableTLS gives Patroni its configuration with TLS. Patroni reads its settings for etcd only when it starts. The restart
 // is one step with the change of the file, so that no later run takes the file for what Patroni uses.
 //
 // Bounded: Patroni starts without the database.
@@ -71,7 +65,7 @@ func (r *run) enableTLS(ctx context.Context, t *runner.Target) error {
 			if err := write(ctx, h); err != nil {
 				return err
 			}
-			return killPatroni(ctx, h)
+			return patronikit.KillPatroni(ctx, h)
 		}
 		return change, nil
 	}
@@ -80,15 +74,6 @@ func (r *run) enableTLS(ctx context.Context, t *runner.Target) error {
 			Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 				return r.explainPlainMember(ctx, reader, t.View)
 			}})
-}
-
-func killPatroni(ctx context.Context, h modules.Host) error {
-	unit, err := h.Unit(ctx, conf.Unit)
-	if err != nil || unit.MainPID == 0 {
-		return err
-	}
-	_, err = h.Exec(ctx, modules.Command{Argv: []string{"sh", "-c", `kill -KILL "$0"`, strconv.Itoa(unit.MainPID)}})
-	return err
 }
 
 // explainPlainMember returns "" once this member has told the others that it responds over TLS.

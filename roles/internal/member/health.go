@@ -187,3 +187,11 @@ func (m Member) IsNeededForCommits(name string, c rest.Cluster) bool {
 	})
 	return m.StrictReplicas > 0 && others-1 < m.StrictReplicas && !c.Standby()
 }
+
+// RankLeaderLast is the Rank of an action that the replicas take first.
+func RankLeaderLast(ctx context.Context, o *runner.Observer) (int, error) {
+	if isLeader, err := HoldsLock(ctx, o); err != nil || !isLeader {
+		return 0, err
+	}
+	return 1, nil
+}

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/service/naming"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
@@ -26,6 +27,27 @@ type Member struct {
 
 // Started reports whether the member has ever been part of a quorum.
 func (m Member) Started() bool { return len(m.ClientURLs) > 0 }
+
+// Handle returns what an operator types to name the member. It has no name until it has started.
+func (m Member) Handle() string {
+	if m.Name != "" {
+		return naming.Handle(m.Name)
+	}
+	for _, url := range m.PeerURLs {
+		if a, err := runner.ParseAddress(url); err == nil {
+			return a.Host.Addr().String()
+		}
+	}
+	return Hex(m.ID)
+}
+
+// IsCalled reports whether an operator means this member, by its name or by its address.
+func (m Member) IsCalled(host string) bool {
+	return m.Name == host || m.Handle() == host || slices.ContainsFunc(m.PeerURLs, func(url string) bool {
+		a, err := runner.ParseAddress(url)
+		return err == nil && a.Host.Addr().String() == host
+	})
+}
 
 // Hex formats an ID as etcdctl does.
 func Hex(id uint64) string { return strconv.FormatUint(id, 16) }

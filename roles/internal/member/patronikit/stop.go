@@ -3,6 +3,7 @@ package patronikit
 import (
 	"context"
 	"errors"
+	"strconv"
 
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/host/postmaster"
@@ -77,4 +78,14 @@ func ShutDown(ctx context.Context, h modules.Host, i postgres.Installation) erro
 		})
 		return err
 	})
+}
+
+// KillPatroni has systemd start Patroni again beside the running server. An orderly stop would stop PostgreSQL too.
+func KillPatroni(ctx context.Context, h modules.Host) error {
+	unit, err := h.Unit(ctx, conf.Unit)
+	if err != nil || unit.MainPID == 0 {
+		return err
+	}
+	_, err = h.Exec(ctx, modules.Command{Argv: []string{"sh", "-c", `kill -KILL "$0"`, strconv.Itoa(unit.MainPID)}})
+	return err
 }

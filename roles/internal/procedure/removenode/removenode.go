@@ -37,12 +37,14 @@ type Removal struct {
 func (r Removal) Actions() []runner.Action {
 	takes := naming.Departs()
 	return []runner.Action{
+		{Name: "check-removal", Takes: takes, Unanimous: true, Do: r.checkHost},
 		{Name: "removable", Takes: takes, Unanimous: true, Do: r.checkRemovable},
 		{Name: "yield", Takes: takes, OneByOne: true, Once: true, Due: r.yieldDue, Gate: r.removeGate, Settle: member.Settle,
 			Do: outage.Watched(r.Member, r.runYield)},
 		{Name: "leave", Takes: takes, OneByOne: true, Due: r.leaveDue, Gate: r.removeGate, Settle: member.Settle,
 			Do: r.runLeave},
 		{Name: "forget", Takes: takes, Unanimous: true, Do: r.runForget},
+		{Name: "reread-etcd", Takes: takes, OneByOne: true, Due: rereadDue, Rank: member.RankLeaderLast, Do: runReread},
 	}
 }
 

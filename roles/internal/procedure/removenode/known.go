@@ -1,0 +1,54 @@
+package removenode
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/pgrun/pgrun/internal/change/revision"
+	"github.com/pgrun/pgrun/internal/service/etcd/api"
+	"github.com/pgrun/pgrun/internal/service/naming"
+	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/removevars"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// checkHost runs whatever the tags are, before any change.
+func (r Removal) checkHost(ctx context.Context, t *runner.Target) error {
+	if err := r.checkKnown(ctx, t); err != nil {
+		return err
+	}
+	return refuseLastEndpoint(ctx, t.Observer)
+}
+
+// checkKnown refuses a name that the cluster has never had. Otherwise a typo would look like a finished removal, and
+// a script would go on to switch off a member.
+func (r Removal) checkKnown(ctx context.Context, t *runner.Target) error {
+	name, hosts := removevars.Departing(t.Observer), runner.Names(t.Peers())
+	if slices.Contains(hosts, name) {
+		return nil
+	}
+	// The hosts of a dynamic inventory are not recorded, so a removed one cannot be told from a typo.
+	recorded := revision.Read(ctx, t, t.Cluster).ListHosts()
+	if len(recorded) == 0 || slices.Contains(recorded, name) {
+		return nil
+	}
+	keys, err := r.Keys(ctx, t.Get, t.View)
+	if err != nil {
+		return runner.Refusing("%w", err)
+	}
+	if _, isMember := keys[member.Named(name, member.SortedNames(keys))]; isMember {
+		return nil
+	}
+	_, list, err := api.Of(t.View, t.Get).Members(ctx)
+	if err != nil {
+		return runner.Refusing("cannot list etcd's members: %w", err)
+	}
+	if slices.ContainsFunc(list, func(m api.Member) bool { return m.IsCalled(name) }) {
+		return nil
+	}
+	return runner.Refusing("%s has no host %s", t.Cluster, naming.Shown(name)).
+		Because("it is in neither the inventory, etcd, Patroni nor the cluster's revisions. The hosts are %s",
+			strings.Join(hosts, ", ")).
+		Next("correct the name in -e host")
+}
