@@ -4,6 +4,7 @@
 package advice
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -18,6 +19,8 @@ type Part struct {
 	Words string `json:"words,omitempty"`
 	// Args are pgrun's arguments, from the playbook or subcommand on.
 	Args []string `json:"args,omitempty"`
+	// Program is what the operator types before Args, if that is not pgrun. Only the controller sets it.
+	Program string `json:"-"`
 	// Shell is any other command. Host is where to run it, or "" if the words say that.
 	Shell string `json:"shell,omitempty"`
 	Host  string `json:"host,omitempty"`
@@ -139,7 +142,7 @@ func (p Part) CommandLine() string {
 	if p.Shell != "" || len(p.Args) == 0 {
 		return p.Shell
 	}
-	words := []string{"pgrun"}
+	words := []string{quote.ShellIfNeeded(cmp.Or(p.Program, "pgrun"))}
 	for _, arg := range p.Args {
 		words = append(words, quote.ShellIfNeeded(arg))
 	}
@@ -165,7 +168,7 @@ func (t Text) MapStrings(change func(string) string) (changed Text) {
 			for i, arg := range p.Args {
 				args[i] = change(arg)
 			}
-			changed = append(changed, Part{Args: args})
+			changed = append(changed, Part{Program: p.Program, Args: args})
 		case p.Consent != "":
 			changed = append(changed, Part{Consent: change(p.Consent)})
 		case p.Words != "":

@@ -60,7 +60,12 @@ func (p *program) completeAdvice(c *cli.Context, plan *control.Plan, to report.R
 	}
 	// A pager leaves one of the streams on the terminal. A page has a reader, whoever wrote it.
 	isAttended := isHTML(c) || slices.ContainsFunc([]*os.File{os.Stdin, os.Stdout, os.Stderr}, isTerminal)
+	program := p.name
+	if strings.HasPrefix(program, "pgrun") { // also as downloaded, with a version or an architecture
+		program = ""
+	}
 	return advice.Renderer{
+		Program:   program,
 		Inventory: plan, Describe: advice.DescribeBuiltIns(p.registry), IsAttended: isAttended,
 		Ran: describeRun(c), Flags: flags, LocalFlags: listLocalFlags(c),
 	}.Attach(to)

@@ -42,8 +42,8 @@ func (r *run) enableTLSAction(work maintenance.Work) runner.Action {
 	}
 }
 
-// enableTLS gives Patroni its configuration with TLS. Patroni reads its settings for etcd only when it starts. The restart
-// is one step with the change of the file, so that no later run takes the file for what Patroni uses.
+// enableTLS gives Patroni its configuration with TLS. Patroni reads its settings for etcd only when it starts. The
+// restart is one step with the change of the file, so that no later run takes the file for what Patroni uses.
 //
 // Bounded: Patroni starts without the database.
 func (r *run) enableTLS(ctx context.Context, t *runner.Target) error {

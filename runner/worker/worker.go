@@ -217,7 +217,9 @@ func serveStdio(registry runner.Registry, subcommand string, args []string) int 
 	host := local.New(local.Options{})
 	defer host.Close()
 	w := Worker{Registry: registry, Host: host, LockPath: LockPath, Login: os.Getenv("SUDO_USER"), umask: syscall.Umask}
-	if err := w.Serve(context.Background(), os.Stdin, os.Stdout); err != nil {
+	frames := os.Stdout
+	os.Stdout = os.Stderr // what a role prints must not break a frame
+	if err := w.Serve(context.Background(), os.Stdin, frames); err != nil {
 		fmt.Fprintln(os.Stderr, "pgrun worker:", err)
 		return 1
 	}

@@ -22,6 +22,8 @@ type Inventory interface {
 // Renderer completes the advice in the events of one run.
 type Renderer struct {
 	Inventory Inventory
+	// Program names a program that has roles of its own. pgrun would undo their work.
+	Program string
 	// Describe returns the traits of a playbook.
 	Describe func(playbook string) playbookinfo.Traits
 	// Ran is this run's playbook or subcommand, with the flags that decide what it does, in their short forms.
@@ -130,7 +132,7 @@ func (r Renderer) completeCommand(c command, e runner.Event) advice.Text {
 	if c.worksLocally(e) && !slices.Contains(c, "--local") {
 		c = slices.Concat(c, r.LocalFlags)
 	}
-	return advice.Text{{Args: c}}.Add(prompt)
+	return advice.Text{{Program: r.Program, Args: c}}.Add(prompt)
 }
 
 // findMember returns a host of the cluster that an event is about. A monitor host also reports on other clusters.

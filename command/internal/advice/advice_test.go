@@ -195,3 +195,9 @@ func TestLocalAdviceNeedsNoSSH(t *testing.T) {
 		}
 	}
 }
+
+func TestAdviceNamesTheProgram(t *testing.T) {
+	r := newRenderer()
+	r.Program = "mine"
+	wantEverywhere(t, r, "see `pgrun logs -l db1`", "see `mine logs -l db1`")
+}

@@ -4,6 +4,8 @@ package valkey
 import (
 	"context"
 	"fmt"
+	"net"
+	"strconv"
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
@@ -65,7 +67,8 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 // Actions are what the role does on demand.
 func (r *Role) Actions() []runner.Action {
 	return []runner.Action{
-		{Name: "restart", OneByOne: true, Restarts: true, Due: findChanges, Gate: requireRunning, Do: restart},
+		{Name: "restart", OneByOne: true, Restarts: true, Due: findChanges, Before: requireRunning, Gate: r.requireAnswer,
+			Do: restart},
 		{Name: runner.ActionStatus, Show: showStatus},
 	}
 }
@@ -84,8 +87,15 @@ func requireRunning(ctx context.Context, o *runner.Observer) error {
 		return err
 	}
 	return runner.Refusing("Valkey on %s is not running", o.Host.Name).
-		Because("a restart of the next host could leave clients without a server").
+		Because("a restart would hide why it has stopped").
 		Next("run `pgrun status`")
+}
+
+// requireAnswer asks the server itself: a unit is running for a moment even if its configuration is wrong.
+func (r *Role) requireAnswer(ctx context.Context, o *runner.Observer) error {
+	address := net.JoinHostPort(o.Host.Address.String(), strconv.Itoa(r.Port))
+	_, err := o.Get(ctx, modules.Request{URL: "tcp://" + address})
+	return err
 }
 
 func restart(ctx context.Context, t *runner.Target) error {
@@ -102,7 +112,7 @@ func showStatus(ctx context.Context, o *runner.Observer) (status runner.Status, 
 	if !u.Running() {
 		cure := advice.Format("to start it, run `pgrun site.yml -l %s`; or, to see why it stopped, "+
 			"run `sudo journalctl -u valkey-server` on %[1]s", o.Host.Name)
-		down := runner.Finding{Code: "valkey-down", Kind: runner.FaultDown}
+		down := runner.Finding{Code: "valkey-down", Kind: runner.FaultDown, Broken: true}
 		status.AddFindings(down.Cure("Valkey is not running", cure).Explain("Its unit is %s.", u.ActiveState))
 	}
 	return status, nil

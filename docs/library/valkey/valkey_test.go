@@ -62,7 +62,19 @@ func TestAStoppedServerIsAFault(t *testing.T) {
 	if faults := roletest.Faults(status); len(faults) != 1 || !strings.Contains(faults[0], "pgrun site.yml -l c1") {
 		t.Errorf("faults %q, %v", faults, err)
 	}
-	if err := c.Action(t, "c1", "valkey", "restart").Gate(t.Context(), o); !runner.IsRefused(err) {
+	if err := c.Action(t, "c1", "valkey", "restart").Before(t.Context(), o); !runner.IsRefused(err) {
 		t.Errorf("the gate returned %v", err)
+	}
+}
+
+func TestTheNextHostWaitsForAnAnswer(t *testing.T) {
+	c := newCluster("{password: first-secret}")
+	h, gate := newHost(t, c), c.Action(t, "c1", "valkey", "restart").Gate
+	if gate(t.Context(), c.Observer(t, "c1", "valkey", h)) == nil {
+		t.Error("a running unit that does not listen has passed")
+	}
+	h.Serve("GET", "tcp://10.0.0.1:6379", 0, "")
+	if err := gate(t.Context(), c.Observer(t, "c1", "valkey", h)); err != nil {
+		t.Error(err)
 	}
 }
