@@ -47,7 +47,8 @@ func TestActionsHaveNamesOfTheirOwn(t *testing.T) {
 		}
 		seen := map[string]bool{}
 		for _, action := range actor.Actions() {
-			if action.Name == "" || seen[action.Name] || (action.Do == nil) == (action.Show == nil) {
+			isGateToo := action.IsQuery && action.Show != nil // a playbook may run it
+			if action.Name == "" || seen[action.Name] || (action.Do == nil) == (action.Show == nil) && !isGateToo {
 				t.Errorf("%s has a bad action %q", entry.Name, action.Name)
 			}
 			seen[action.Name] = true
