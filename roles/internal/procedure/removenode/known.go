@@ -15,6 +15,9 @@ import (
 
 // checkHost runs whatever the tags are, before any change.
 func (r Removal) checkHost(ctx context.Context, t *runner.Target) error {
+	if !isRemaining(t.Observer) { // it may be broken, or have lost its keys for etcd in an earlier run
+		return nil
+	}
 	if err := r.checkKnown(ctx, t); err != nil {
 		return err
 	}
