@@ -19,19 +19,17 @@ func (s *source) parseText(p *Problems) (*yaml.Node, bool) {
 	if json.Valid(s.text) {
 		return s.parseJSON(p)
 	}
+	// As YAML, a list that lacks a comma would silently have other items.
+	if filepath.Ext(s.name) == ".json" && len(bytes.TrimSpace(s.text)) > 0 {
+		s.closed = !s.hasYAMLName()
+		pos, reason := s.findJSONError()
+		p.Add(pos, "", "is not valid JSON: %s. If the file is meant to be YAML, rename it to .yml", reason)
+		return nil, false
+	}
 	root, err := syntax.Parse(bytes.NewReader(s.text))
 	if err != nil {
 		s.closed = !s.hasYAMLName()
-	}
-	switch isJSON := filepath.Ext(s.name) == ".json"; {
-	case isJSON && err != nil:
-		pos, reason := s.findJSONError()
-		p.Add(pos, "", "is not valid JSON: %s", reason)
-	case err != nil:
 		s.reportSyntaxError(err, p)
-	case isJSON && root != nil:
-		pos, reason := s.findJSONError()
-		p.Warn(pos, "", "is not valid JSON (%s), so it is read as YAML, which has other numbers and escapes", reason)
 	}
 	return root, err == nil
 }

@@ -25,20 +25,12 @@ func TestBadJSON(t *testing.T) {
 		"{\"a\": \"\\/\",\n\"b\": 1 \"c\": 2}":              `f.json:2:8: is not valid JSON: invalid character '"'`,
 		`{"a": 1, "a": 2}`:                                  `f.json:1:10: the key "a" is given twice`,
 		strings.Repeat("[", 200) + strings.Repeat("]", 200): "f.json:1:102: is nested more than 100 levels deep",
-		"{a: 1} # YAML, which Ansible takes too":            "<nil>",
+		"[1 2]": "f.json:1:4: is not valid JSON: invalid character '2'",
 	} {
 		var problems config.Problems
 		new(config.Files).Parse("f.json", []byte(text), &problems)
 		if got := fmt.Sprint(problems.Err()); !strings.HasPrefix(got, want) {
 			t.Errorf("%.40s: %s, want %s", text, got, want)
 		}
-	}
-}
-
-func TestAJSONFileThatIsOnlyYAMLGetsAWarning(t *testing.T) {
-	var problems config.Problems
-	new(config.Files).Parse("f.json", []byte(`{"a": 1e-05,}`), &problems)
-	if got := problems.Warnings(); len(got) != 1 || !strings.Contains(got[0].Text(), "so it is read as YAML") {
-		t.Errorf("got %v", got)
 	}
 }
