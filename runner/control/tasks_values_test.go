@@ -50,8 +50,11 @@ func TestAccumulatedValuesStayApart(t *testing.T) {
 - {set_fact: {l: "{{ l | default([]) + [item, omit] }}"}, loop: [6]}
 - {set_fact: {m: "{{ m | default({}) | combine({item[0]: item}) }}"}, loop: [a1, b2, a3], run_once: true}
 - set_fact: {inner: "{{ lookup('template', 't.j2', template_vars={'l': 'own'}) }}"}
-- debug: msg="{{ [r.results[1].ansible_facts.l, old, l, m, inner, new is defined] | string }}"`))
-	const want = "[[1, 2], [1, 2, 3], [1, 2, 3, 6], {'a': 'a3', 'b': 'b2'}, 'own', False]"
+- {set_fact: {u: "{{ u | default([]) | union([item, 1]) }}"}, loop: [2, 2, 3, 2, 1, 4, 3]}
+- {set_fact: {q: "{{ (q | default([]) + [item]) | unique + ['a'] }}"}, loop: [a, B, b, c, A]}
+- debug: msg="{{ [r.results[1].ansible_facts.l, old, l, m, inner, new is defined, u, q] | string }}"`))
+	const want = "[[1, 2], [1, 2, 3], [1, 2, 3, 6], {'a': 'a3', 'b': 'b2'}, 'own', False, [2, 1, 3, 4], " +
+		"['a', 'B', 'c', 'a']]"
 	if l.play(nil); !strings.HasSuffix(l.outputOf("b"), want) {
 		t.Error(l.outputOf("b"))
 	}
@@ -62,6 +65,8 @@ func TestSetFactAllocatesLinearly(t *testing.T) {
 	for _, task := range []string{
 		`- {set_fact: {l: "{{ l | default([]) + [{'a': item}] }}"}` + loop + ", register: r}",
 		`- {set_fact: {l: "{{ l | default([]) + [item] }}"}` + loop + ", run_once: true}",
+		`- {set_fact: {l: "{{ l | default([]) | union([{'a': item}]) }}"}` + loop + "}",
+		`- {set_fact: {l: "{{ (l | default([]) + ['k' ~ item]) | unique }}"}` + loop + "}",
 		`- {set_fact: {m: "{{ m | default({}) | combine({'k' ~ item: item}) }}"}` + loop + "}",
 	} {
 		count := func(items int) uint64 {

@@ -5,6 +5,8 @@ import (
 	"weak"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/ansible/value"
 )
 
 // A loop of set_fact with "l + [item]" or "m | combine(...)" hands a template its own former result. To check and copy
@@ -18,12 +20,46 @@ type extent struct{ size, depth int }
 type formerResult struct {
 	node weak.Pointer[yaml.Node]
 	extent
+	index *itemIndex
 }
+
+// itemIndex has the keys of the first items of a former result, which are all distinct.
+type itemIndex struct {
+	filter string // each has keys of its own
+	keys   map[valueKey]bool
+}
+
+// keepDistinct returns the first item for each key. Of a former result, only the items that it gained are hashed.
+func (c *call) keepDistinct(all []*yaml.Node, key keyFunc) *yaml.Node {
+	var known map[valueKey]bool
+	if !slices.ContainsFunc(c.args, isGiven) && c.continuesFormer(value.List(all...)) {
+		if c.index == nil || c.index.filter != c.name {
+			c.index = &itemIndex{filter: c.name, keys: map[valueKey]bool{}}
+		}
+		known = c.index.keys
+		for len(known) < len(c.former.Content) {
+			id := hashKey(key(all[len(known)]))
+			if known[id] {
+				break
+			}
+			known[id] = true
+		}
+	}
+	kept, added := all[:len(known)], map[valueKey]bool{}
+	for _, v := range all[len(known):] {
+		if id := hashKey(key(v)); !known[id] && !added[id] {
+			kept, added[id] = append(kept, v), true
+		}
+	}
+	return value.List(kept...)
+}
+
+func isGiven(arg *yaml.Node) bool { return !value.IsNull(arg) }
 
 // takeFormer gives this evaluation alone the right to append to the template's former result.
 func (r *run) takeFormer() {
 	if former := r.template.former.Swap(nil); former != nil {
-		r.former, r.formerExtent = former.node.Value(), former.extent
+		r.former, r.formerExtent, r.index = former.node.Value(), former.extent, former.index
 	}
 }
 
@@ -43,13 +79,15 @@ func (r *run) copyResult(v *yaml.Node) *yaml.Node {
 	_, measured := r.measure(v)
 	added := *v
 	var shared []*yaml.Node
+	var index *itemIndex
 	if r.continuesFormer(v) {
 		shared, added.Content = r.former.Content, v.Content[len(r.former.Content):]
+		index, r.index = r.index, nil
 	}
 	result := dropOmitted(plainCopy(&added))
 	result.Content = append(shared, result.Content...)
 	if len(result.Content) > 0 {
-		r.template.former.Store(&formerResult{weak.Make(result), measured})
+		r.template.former.Store(&formerResult{weak.Make(result), measured, index})
 	}
 	return result
 }

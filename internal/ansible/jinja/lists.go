@@ -28,16 +28,14 @@ func listFilters() table {
 			return value.List(c.sortItems(itemsOf(c.in), c.sortKey(c.args[2], c.boolArg(1, false)), c.boolArg(0, false))...)
 		}},
 		"min": {"case_sensitive attribute", minOrMax}, "max": {"case_sensitive attribute", minOrMax},
-		"unique": {"case_sensitive attribute", func(c *call) *yaml.Node {
-			return uniqueBy(itemsOf(c.in), c.sortKey(c.args[1], c.boolArg(0, false)))
-		}},
-		"sum": {"attribute start", sumFilter}, "groupby": {"attribute default case_sensitive", groupBy},
+		"unique": {"case_sensitive attribute", uniqueFilter},
+		"sum":    {"attribute start", sumFilter}, "groupby": {"attribute default case_sensitive", groupBy},
 		"batch": {"linecount fill_with", batchFilter}, "slice": {"slices fill_with", sliceFilter},
 		"flatten": {"levels skip_nulls", func(c *call) *yaml.Node {
 			return value.List(flattenList(itemsOf(c.in), c.intArg(0, maxDepth), c.boolArg(1, true))...)
 		}},
 		"zip": {"*", zipFilter}, "zip_longest": {"*", zipFilter}, "product": {"*", productFilter},
-		"union": {"b", setOperation}, "intersect": {"b", setOperation}, "difference": {"b", setOperation},
+		"union": {"b", unionFilter}, "intersect": {"b", setOperation}, "difference": {"b", setOperation},
 		"symmetric_difference": {"b", setOperation}, "subelements": {"subelements skip_missing", subelementsFilter},
 	}
 }
@@ -155,20 +153,21 @@ func hashKey(v *yaml.Node) valueKey {
 	return valueKey{text: repr(v)}
 }
 
-func uniqueBy(all []*yaml.Node, key keyFunc) *yaml.Node {
-	seen := make(map[valueKey]int, len(all))
-	return value.List(slices.DeleteFunc(all, func(v *yaml.Node) bool {
+func uniqueFilter(c *call) *yaml.Node {
+	key := c.sortKey(c.args[1], c.boolArg(0, false))
+	return c.keepDistinct(itemsOf(c.in), func(v *yaml.Node) *yaml.Node {
 		by := key(v)
-		if len(by.Content) == 1 { // a single value is much cheaper to hash
-			by = by.Content[0]
-		}
-		id := hashKey(by)
-		seen[id]++
-		return seen[id] > 1
-	})...)
+		return ifElse(len(by.Content) == 1, by.Content[0], by) // a single value is much cheaper to hash
+	})
 }
 
-// setOperation implements filters such as union and difference. Unlike Python's sets, it preserves the order of items.
+func unionFilter(c *call) *yaml.Node {
+	all := append(itemsOf(c.in), itemsOf(c.requiredArg(0))...)
+	c.args = nil
+	return c.keepDistinct(all, func(v *yaml.Node) *yaml.Node { return v })
+}
+
+// setOperation implements filters such as intersect and difference. Unlike Python's sets, it preserves the order of items.
 func setOperation(c *call) *yaml.Node {
 	const left, right, both = 1, 2, 3
 	where := make(map[valueKey]int, len(c.in.Content))
@@ -178,7 +177,7 @@ func setOperation(c *call) *yaml.Node {
 		}
 	}
 	wanted := map[string][]int{
-		"union": {left, right, both}, "intersect": {both}, "difference": {left}, "symmetric_difference": {left, right},
+		"intersect": {both}, "difference": {left}, "symmetric_difference": {left, right},
 	}[c.name]
 	return value.List(slices.DeleteFunc(append(itemsOf(c.in), itemsOf(c.requiredArg(0))...), func(v *yaml.Node) bool {
 		id := hashKey(v)

@@ -41,6 +41,7 @@ type run struct {
 	library           library
 	former            *yaml.Node // see formerResult
 	formerExtent      extent
+	index             *itemIndex
 }
 
 type output struct {
