@@ -21,6 +21,7 @@ import (
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/internal/logs/history"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/report"
 	"github.com/pgrun/pgrun/internal/status/details"
 	"github.com/pgrun/pgrun/internal/status/observed"
@@ -326,6 +327,9 @@ func (p *program) statusReporter(c *cli.Context, plan *control.Plan, w io.Writer
 	}
 	o := report.Options{Color: shouldColor(p.stdout), Verbose: c.Bool("verbose")}
 	for _, role := range p.registry {
+		if _, knowsLeader := role.Extended(role.New()).(platform.Elector); knowsLeader {
+			o.First = role.Name
+		}
 		if role.Group == "" { // roles that run on every host are less informative, so show them last
 			o.Last = append(o.Last, role.Name)
 		}

@@ -54,7 +54,7 @@ func (*settled) Actions() []runner.Action {
 }
 
 type clusterName struct {
-	Name string `yaml:"name"`
+	Name string `yaml:"name" placement:"cluster"`
 }
 
 func (*clusterName) Validate(*runner.View) {}

@@ -21,7 +21,7 @@ const Name = "cluster"
 type Role struct {
 	// The cluster's name: Patroni's scope, etcd's token, and part of directory names. Hosts with the same name belong to
 	// one cluster. The name cannot change once the cluster exists.
-	Name string `yaml:"name"`
+	Name string `yaml:"name" placement:"cluster"`
 	// The major version of PostgreSQL. The default is the version in Debian 13, which has been in use for more than a
 	// year. Changing it does not upgrade an existing cluster; major-upgrade.yml does.
 	PostgresVersion int `yaml:"postgres_version"`
@@ -43,7 +43,7 @@ type Role struct {
 	// guest. The value names the owner: another cluster's backup host that has the same address. The owner manages the
 	// packages, the firewall and all other settings of the machine. The guest has its own user, certificates and services.
 	// It needs its own pgbackrest.port and pgbackrest.folder and, if it is monitored, its own pgmonitor.node_port.
-	GuestOf string `yaml:"guest_of"`
+	GuestOf string `yaml:"guest_of" placement:"owner"`
 	// The minimum number of hosts in each group, such as {etcd: 3, postgres: 3, balancers: 2}. While the inventory has
 	// fewer, site.yml changes nothing and a booting instance waits. Required if the hosts come from EC2, because EC2 may
 	// list only some of them; the listed hosts would then bootstrap their own cluster, or lock the others out. Lower the
@@ -51,7 +51,7 @@ type Role struct {
 	Expected Counts `yaml:"expected"`
 	// This host's location: a data centre or region that can be lost as a whole. The default is the region for a host from
 	// EC2, and none for others. Either all hosts of a cluster have a site or none has. See docs/sites.md.
-	Site string `yaml:"site"`
+	Site string `yaml:"site" placement:"site"`
 	// The site where the leader should be. Its members bootstrap a new cluster, and are preferred in a failover over
 	// equally fit members. A healthy leader at another site is not moved, but `pgrun status` reports it.
 	PreferredSite string `yaml:"preferred_site"`
@@ -59,7 +59,7 @@ type Role struct {
 	// another cluster in the inventory, or postgresql://HOST:PORT for a server that pgrun does not manage. The URI may
 	// have several hosts, and ?sslmode=prefer, require or verify-full. The key sets only the initial roles: after a
 	// switchover or failover, the two clusters keep their new roles. See docs/regions.md.
-	StandbyOf string `yaml:"standby_of"`
+	StandbyOf string `yaml:"standby_of" placement:"source"`
 	// The CA certificate with which to verify the server in standby_of, in PEM, or !file with its path. Use it with
 	// sslmode=verify-full.
 	StandbyCACertificate config.Text `yaml:"standby_ca_certificate"`

@@ -39,7 +39,7 @@ type Role struct {
 	// ignores this key, so setting it once for the group all gets every cluster monitored. There is no default, since
 	// monitoring installs exporters on the hosts and restarts etcd once, one member at a time. The receivers, intervals
 	// and backup_max_age of the monitor hosts apply.
-	WatchedBy string `yaml:"watched_by"`
+	WatchedBy string `yaml:"watched_by" placement:"watcher"`
 
 	// The port of the host's exporter (node_exporter). The default is the exporter's standard port.
 	NodePort int `yaml:"node_port"`

@@ -41,7 +41,7 @@ type Role struct {
 	// only if postgres.parameters sets ssl and a certificate; those parameters always take precedence over this section.
 	// `pgrun init --ca` creates a CA, and rotate-ca.yml replaces it. If there are several certificates, the first is the
 	// signing CA. To turn TLS off in a running cluster, remove the CA and write `ssl: off` into postgres.parameters.
-	CACertificate config.Text `yaml:"ca_certificate"`
+	CACertificate config.Text `yaml:"ca_certificate" placement:"ca"`
 	// The CA's private key in PEM, not encrypted. Anyone who has it can impersonate any server of the cluster and access
 	// etcd. pgrun never sends it to a host; with --local each host must have it.
 	CAKey config.Secret `yaml:"ca_key"`
@@ -87,7 +87,7 @@ type Role struct {
 	// and run programs on the database hosts. The default is true. A running cluster without it must name either value:
 	// with true, site.yml moves it to TLS while clients write. It cannot be turned off again. The members must reach each
 	// other at their inventory addresses, without NAT. The CA must be a root that is dedicated to this cluster.
-	Members *bool `yaml:"members"`
+	Members *bool `yaml:"members" placement:"mutual"`
 
 	inherited inherited
 }

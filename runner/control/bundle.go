@@ -13,7 +13,6 @@ import (
 	"github.com/pgrun/pgrun/internal/base/yamlnode"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 	bundlestore "github.com/pgrun/pgrun/internal/packages/bundle/store"
-	"github.com/pgrun/pgrun/internal/run/placement"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/modules"
@@ -154,7 +153,7 @@ func (p *Plan) prepareBundle(ctx context.Context, play playbooks.Play) error {
 	if downloader == nil {
 		return o.Problems.Err()
 	}
-	if p.fleet = resolveFleet(o.Inventory, o.Registry, involvedHosts(o.Inventory, []PlannedPlay{{Hosts: users}}),
+	if p.fleet = resolveFleet(o.Inventory, o.Registry, p.involvedHosts([]PlannedPlay{{Hosts: users}}),
 		o.Problems); p.fleet == nil || o.Problems.Err() != nil {
 		return o.Problems.Err()
 	}
@@ -223,7 +222,7 @@ func (p *Plan) selectBundleHosts() (downloader *inventory.Host, users []string) 
 	var clusters []string
 	for _, host := range chosen {
 		if o.Inventory.InKnownGroup(host) {
-			clusters = append(clusters, placement.ClusterName(host))
+			clusters = append(clusters, p.keys.ClusterName(host))
 		} else if o.Inventory.InKnownGroup(downloader) {
 			downloader = host
 		}
@@ -232,7 +231,7 @@ func (p *Plan) selectBundleHosts() (downloader *inventory.Host, users []string) 
 		downloader = o.Inventory.Host("localhost")
 	}
 	return downloader, hostNames(slices.DeleteFunc(slices.Clone(all), func(h *inventory.Host) bool {
-		return len(clusters) > 0 && !slices.Contains(clusters, placement.ClusterName(h))
+		return len(clusters) > 0 && !slices.Contains(clusters, p.keys.ClusterName(h))
 	}))
 }
 

@@ -232,7 +232,8 @@ func (s *statusRun) findFaults(ctx context.Context) map[string][]runner.Event {
 // newReadOnlyPlan returns a plan without hosts, whose setups will have no secrets.
 func (p *Plan) newReadOnlyPlan() *Plan {
 	s := &Plan{
-		options: p.options, fleet: p.fleet, rolesOf: map[string][]string{}, setups: map[string]wire.Setup{},
+		options: p.options, keys: p.keys, fleet: p.fleet, rolesOf: map[string][]string{},
+		setups:      map[string]wire.Setup{},
 		connections: map[string]inventory.Connection{}, signers: map[string]*signer{},
 	}
 	s.options.Check, s.options.Shows, s.options.Problems = true, true, &config.Problems{}

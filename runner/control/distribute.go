@@ -148,7 +148,7 @@ func (p *Plan) allowedHosts() []string {
 	if !o.Local {
 		return slices.DeleteFunc(hostNames(hosts), func(name string) bool { return name == p.avoidedHost })
 	}
-	self, err := identifyLocalHost(o.Inventory, o.As)
+	self, err := identifyLocalHost(o.Inventory, p.keys.Owner, o.As)
 	if err != nil {
 		o.Problems.Add(config.Pos{}, "--local", "%v", err)
 		return nil
@@ -175,7 +175,7 @@ func (p *Plan) reportNoHosts(allowed []string) {
 		o.Problems.Add(config.Pos{File: strings.Join(o.Inventory.Paths, ", ")}, "",
 			"the inventory has no hosts: list them under the \"hosts\" key")
 	case len(allowed) == 0 && o.Local:
-		self, _ := identifyLocalHost(o.Inventory, o.As)
+		self, _ := identifyLocalHost(o.Inventory, p.keys.Owner, o.As)
 		o.Problems.Add(config.Pos{}, "--limit", "this machine is host %s, but the pattern %q excludes it", self, o.Limit)
 	case len(allowed) == 0:
 		o.Problems.Add(config.Pos{}, "--limit", "no host matches the pattern %q", o.Limit)

@@ -23,6 +23,7 @@ import (
 type fleet struct {
 	inventory      *inventory.Inventory
 	registry       runner.Registry
+	keys           placement.Keys
 	problems       *config.Problems
 	members        []*member
 	byName         map[string]*member
@@ -57,7 +58,7 @@ type member struct {
 func resolveFleet(inv *inventory.Inventory, registry runner.Registry, involved []*inventory.Host,
 	problems *config.Problems) *fleet {
 	f := &fleet{
-		inventory: inv, registry: registry, problems: problems,
+		inventory: inv, registry: registry, keys: placement.FindKeys(registry), problems: problems,
 		byName: map[string]*member{}, missingAddress: map[string]bool{}, sections: map[sectionKey]runner.Role{},
 	}
 	inv.Involve(involved, problems)
@@ -73,7 +74,7 @@ func resolveFleet(inv *inventory.Inventory, registry runner.Registry, involved [
 	}
 	f.groupPeers()
 	f.setWatchers()
-	f.partners = placement.FindPartners(inv)
+	f.partners = f.keys.FindPartners(inv)
 	f.setPartners()
 	f.collectClaims()
 	f.mergeGuestClaims()
@@ -152,10 +153,10 @@ func (f *fleet) checkSharedCA(as func(runner.Peer) runner.Peer) {
 		}
 		other, known := clusters[ca]
 		if known && other.cluster != m.cluster && (f.inventory.Involved(m.host) || f.inventory.Involved(other.host)) {
-			f.problems.Add(m.host.Pos(), "", "the clusters %s and %s have the same CA (pki.ca_certificate), so hosts of one "+
+			f.problems.Add(m.host.Pos(), "", "the clusters %s and %s have the same CA (%s), so hosts of one "+
 				"could access the etcd of the other: give each cluster its own CA. To create a CA, run `pgrun init --ca` in an "+
-				"empty directory. Clusters that share a CA must set pki.members to false",
-				other.cluster, m.cluster)
+				"empty directory. Clusters that share a CA must set %s to false",
+				other.cluster, m.cluster, f.keys.CA, f.keys.Mutual)
 			return
 		}
 		clusters[ca] = m
@@ -190,16 +191,16 @@ func (f *fleet) groupPeers() {
 }
 
 func (f *fleet) decodeHost(host *inventory.Host) *member {
-	m := &member{host: host, cluster: placement.ClusterName(host), roles: map[string]runner.Role{}, problems: f.problems}
+	m := &member{host: host, cluster: f.keys.ClusterName(host), roles: map[string]runner.Role{}, problems: f.problems}
 	if !f.inventory.Involved(host) {
 		m.problems = &config.Problems{}
 	}
 	m.peer = runner.Peer{Name: host.Name, Address: f.inventory.ClusterAddress(host, m.problems), Groups: host.Groups,
-		GuestOf: placement.OwnerOf(host)}
+		GuestOf: f.keys.Owner.Of(host)}
 	if instance := host.Instance; instance != nil {
 		m.peer.Site, m.peer.Instance, m.peer.Former = instance.Region, instance.ID, instance.Former
 	}
-	m.peer.Site = cmp.Or(placement.SiteOf(host), m.peer.Site)
+	m.peer.Site = cmp.Or(f.keys.Site.Of(host), m.peer.Site)
 	if login := host.LoginAddress(); login != m.peer.Address && !login.IsLoopback() { // a loopback address is a tunnel
 		m.peer.Second = login
 	}
@@ -260,25 +261,26 @@ func (f *fleet) roleView(m *member, role string) *runner.View {
 
 // involvedHosts returns the hosts whose inventory problems abort the run: the hosts of the plays, and the other hosts
 // of the affected clusters.
-func involvedHosts(inv *inventory.Inventory, plays []PlannedPlay) []*inventory.Host {
+func (p *Plan) involvedHosts(plays []PlannedPlay) []*inventory.Host {
+	inv, keys := p.options.Inventory, p.keys
 	chosen, clusters := map[string]bool{}, map[string]bool{}
 	// include clusters that share a machine: an error in a guest's cluster would close the guest's ports on the owner
-	shares := clusterSetsOf(inv)
+	shares := clusterSetsOf(inv, keys)
 	for _, planned := range plays {
 		for _, name := range planned.Hosts {
 			if !chosen[name] {
-				chosen[name], clusters[shares.root(placement.ClusterName(inv.Host(name)))] = true, true
+				chosen[name], clusters[shares.root(keys.ClusterName(inv.Host(name)))] = true, true
 			}
 		}
 	}
 	// include the partner cluster: an error in its inventory would remove its access to this cluster
-	for cluster, other := range placement.FindPartners(inv) {
+	for cluster, other := range keys.FindPartners(inv) {
 		if clusters[shares.root(cluster)] {
 			clusters[shares.root(other)] = true
 		}
 	}
 	return lists.Filter(inv.Hosts, func(host *inventory.Host) bool {
-		return chosen[host.Name] || clusters[shares.root(placement.ClusterName(host))] && inv.InKnownGroup(host)
+		return chosen[host.Name] || clusters[shares.root(keys.ClusterName(host))] && inv.InKnownGroup(host)
 	})
 }
 

@@ -46,38 +46,40 @@ func (f *fleet) checkUndeclaredGuests() {
 			machines[machine] = m
 		case first.cluster != m.cluster && (f.inventory.Involved(m.host) || f.inventory.Involved(first.host)):
 			f.problems.Add(m.host.Pos(), "", "%s and %s are the same machine in two clusters: if %[1]s was set up first, set "+
-				"`%[3]s: %[1]s` in the cluster section of %[2]s", first.host.Name, m.host.Name, placement.GuestKey)
+				"`%[3]s: %[1]s` in the %[4]s section of %[2]s",
+				first.host.Name, m.host.Name, f.keys.Owner.Name, f.keys.Owner.Role)
 		}
 	}
 }
 
 // checkOwner reports whether guest may share the machine of the host named in its cluster.guest_of.
 func (f *fleet) checkOwner(guest *member) bool {
-	v, name := f.roleView(guest, placement.ClusterRole), guest.peer.GuestOf
+	v, name := f.roleView(guest, f.keys.Cluster.Role), guest.peer.GuestOf
 	switch owner := f.byName[name]; {
 	case owner == nil:
-		v.Problem(placement.GuestKey, "the inventory has no host %q: name the backup host of another cluster", name)
+		v.Problem(f.keys.Owner.Name, "the inventory has no host %q: name the backup host of another cluster", name)
 	case owner.cluster == guest.cluster:
-		v.Problem(placement.GuestKey,
+		v.Problem(f.keys.Owner.Name,
 			"%s is in the same cluster (%s) as this host: name the backup host of another cluster", name,
 			guest.cluster)
 	case owner.peer.Guest():
-		v.Problem(placement.GuestKey, "%s is itself a guest on another host's machine: set guest_of to that host, %s",
-			name, owner.peer.GuestOf)
+		v.Problem(f.keys.Owner.Name, "%s is itself a guest on another host's machine: set %s to that host, %s",
+			name, f.keys.Owner.Name, owner.peer.GuestOf)
 	case !f.isBackupOnly(guest):
-		v.Problem(placement.GuestKey,
+		v.Problem(f.keys.Owner.Name,
 			"is only for a dedicated backup host: put %s in the group %s and in no other pgrun group",
 			guest.peer.Name, runner.Backups)
 	case !f.isBackupOnly(owner): // etcd and Prometheus may trust any local user
-		v.Problem(placement.GuestKey,
+		v.Problem(f.keys.Owner.Name,
 			"%s must be a dedicated backup host, because cluster %s could reach any other service on it: "+
 				"put the host in the group %s and in no other pgrun group", name, guest.cluster, runner.Backups)
 	case !requiresClientCerts(owner) || !requiresClientCerts(guest):
-		v.Problem(placement.GuestKey,
-			"needs pki.members: true in the clusters %s and %s: both accept connections from the address "+
-				"of %s, so only certificates keep one cluster out of the other's etcd", owner.cluster, guest.cluster, name)
+		v.Problem(f.keys.Owner.Name,
+			"needs %s: true in the clusters %s and %s: both accept connections from the address "+
+				"of %s, so only certificates keep one cluster out of the other's etcd",
+			f.keys.Mutual, owner.cluster, guest.cluster, name)
 	case owner.peer.Address != guest.peer.Address:
-		v.Problem(placement.GuestKey,
+		v.Problem(f.keys.Owner.Name,
 			"%s has the address %s, but %s has %s: they are the same machine, so give both the same address",
 			name, owner.peer.Address, guest.peer.Name, guest.peer.Address)
 	default:
@@ -151,14 +153,14 @@ func (f *fleet) resolvePortGroups(guest *member, ports []runner.Port) (list []ru
 // cluster to its parent; the root of a set has no entry.
 type clusterSets map[string]string
 
-func clusterSetsOf(inv *inventory.Inventory) clusterSets {
+func clusterSetsOf(inv *inventory.Inventory, keys placement.Keys) clusterSets {
 	s := clusterSets{}
 	for _, host := range inv.Hosts {
-		owner := inv.Host(placement.OwnerOf(host))
+		owner := inv.Host(keys.Owner.Of(host))
 		if owner == nil {
 			continue
 		}
-		if from, to := s.root(placement.ClusterName(host)), s.root(placement.ClusterName(owner)); from != to {
+		if from, to := s.root(keys.ClusterName(host)), s.root(keys.ClusterName(owner)); from != to {
 			s[from] = to
 		}
 	}
@@ -175,7 +177,7 @@ func (s clusterSets) root(cluster string) string {
 
 // byClusterSet is like byCluster, but treats clusters that share machines as one.
 func (p *Plan) byClusterSet(hosts []string) map[string][]string {
-	s, sets := clusterSetsOf(p.options.Inventory), map[string][]string{}
+	s, sets := clusterSetsOf(p.options.Inventory, p.keys), map[string][]string{}
 	for _, host := range hosts {
 		set := s.root(p.Cluster(host))
 		sets[set] = append(sets[set], host)
@@ -186,7 +188,7 @@ func (p *Plan) byClusterSet(hosts []string) map[string][]string {
 // validateShared reports a problem if an action must run on all clusters that share a machine, but the run excludes
 // some of their hosts.
 func (p *Plan) validateShared(role, action string, hosts []string) {
-	s, inRun := clusterSetsOf(p.options.Inventory), p.byClusterSet(hosts)
+	s, inRun := clusterSetsOf(p.options.Inventory, p.keys), p.byClusterSet(hosts)
 	for _, guest := range p.fleet.members {
 		set := s.root(guest.cluster)
 		if !guest.peer.Guest() || len(inRun[set]) == 0 {

@@ -17,7 +17,7 @@ import (
 
 // identifyLocalHost returns the inventory name of this machine. It uses --as if given, and otherwise searches the
 // inventory by IP address and then by hostname.
-func identifyLocalHost(inv *inventory.Inventory, as string) (string, error) {
+func identifyLocalHost(inv *inventory.Inventory, owner placement.Key, as string) (string, error) {
 	if as != "" {
 		if inv.Host(as) == nil {
 			return "", fmt.Errorf("--as %s: the inventory has no such host", as)
@@ -26,7 +26,7 @@ func identifyLocalHost(inv *inventory.Inventory, as string) (string, error) {
 	}
 	mine := localAddresses()
 	// This never finds a host with cluster.guest_of, which has no address of its own. Such a host needs --as.
-	found := hostsWithAddress(inv, mine)
+	found := hostsWithAddress(inv, owner, mine)
 	hostname, _ := os.Hostname()
 	short, _, _ := strings.Cut(hostname, ".")
 	if len(found) == 0 {
@@ -48,10 +48,10 @@ func identifyLocalHost(inv *inventory.Inventory, as string) (string, error) {
 }
 
 // hostsWithAddress returns the hosts that have one of the addresses, except hosts with cluster.guest_of.
-func hostsWithAddress(inv *inventory.Inventory, mine []netip.Addr) []string {
+func hostsWithAddress(inv *inventory.Inventory, owner placement.Key, mine []netip.Addr) []string {
 	var found []string
 	for _, host := range inv.Hosts {
-		if placement.OwnerOf(host) == "" &&
+		if owner.Of(host) == "" &&
 			slices.Contains(mine, inv.ClusterAddress(host, &config.Problems{})) { // problems are reported later
 			found = append(found, host.Name)
 		}

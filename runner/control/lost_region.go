@@ -29,7 +29,7 @@ func AskForLostRegions(ctx context.Context, o Options) error {
 	if allowed, _ := o.Inventory.Limit(o.Limit); len(allowed) == 0 { // the pattern may name a lost host
 		o.Limit = ""
 	}
-	p := &Plan{options: o, fleet: &fleet{}}
+	p := &Plan{options: o, keys: placement.FindKeys(o.Registry), fleet: &fleet{}}
 	r := newRun(ctx, p, Operator{})
 	defer r.releaseContexts()
 	hosts := slices.DeleteFunc(p.allowedHosts(), func(name string) bool {
@@ -41,7 +41,7 @@ func AskForLostRegions(ctx context.Context, o Options) error {
 	for i, name := range hosts {
 		connection, err := o.Inventory.ResolveConnection(ctx, o.Inventory.Host(name))
 		if failures[i] = err; err == nil {
-			setup := wire.Setup{Host: name, Cluster: placement.ClusterName(o.Inventory.Host(name))}
+			setup := wire.Setup{Host: name, Cluster: p.keys.ClusterName(o.Inventory.Host(name))}
 			group.Go(func() { failures[i] = r.readInstanceLists(ctx, connection, setup) })
 		}
 	}

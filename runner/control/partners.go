@@ -13,7 +13,6 @@ import (
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/guard/partner"
 	"github.com/pgrun/pgrun/internal/platform"
-	"github.com/pgrun/pgrun/internal/run/placement"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/internal/status/diagnosis"
 	"github.com/pgrun/pgrun/playbooks"
@@ -39,13 +38,13 @@ func (f *fleet) setPartners() {
 
 // checkPartners reports invalid values of standby_of.
 func (f *fleet) checkPartners() {
-	of := placement.StandbySources(f.inventory)
+	of := f.keys.StandbySources(f.inventory)
 	for _, cluster := range slices.Sorted(maps.Keys(of)) {
 		for _, m := range f.managedMembers(cluster) {
-			v := f.roleView(m, placement.ClusterRole)
+			v := f.roleView(m, f.keys.Cluster.Role)
 			switch source := of[cluster]; {
-			case placement.StandbyOf(m.host) != source:
-				v.Problem(placement.StandbyKey,
+			case f.keys.Source.Of(m.host) != source:
+				v.Problem(f.keys.Source.Name,
 					"differs between %s and other hosts of %s: set it once, in a group with all hosts of the "+
 						"cluster", m.host.Name, cluster)
 			case f.partners[cluster] == "" && !strings.ContainsAny(source, ":=."): // the role validates a URI
@@ -58,27 +57,27 @@ func (f *fleet) checkPartners() {
 func (f *fleet) reportInvalidPartner(v *runner.View, of map[string]string) {
 	switch source := of[v.Cluster]; {
 	case source == v.Cluster:
-		v.Problem(placement.StandbyKey,
-			"%s cannot be a standby of itself: set standby_of only for the hosts of the standby cluster, "+
-				"and give them a cluster.name of their own", source)
+		v.Problem(f.keys.Source.Name,
+			"%s cannot be a standby of itself: set %s only for the hosts of the standby cluster, "+
+				"and give them a %s of their own", source, f.keys.Source.Name, f.keys.Cluster)
 	case of[source] == v.Cluster:
-		v.Problem(placement.StandbyKey,
-			"%s and %s are standbys of each other, so neither would accept writes: remove standby_of "+
-				"from one of them", v.Cluster, source)
+		v.Problem(f.keys.Source.Name,
+			"%s and %s are standbys of each other, so neither would accept writes: remove %s "+
+				"from one of them", v.Cluster, source, f.keys.Source.Name)
 	case of[source] != "":
-		v.Problem(placement.StandbyKey,
+		v.Problem(f.keys.Source.Name,
 			"%s is a standby cluster itself, and pgrun does not support chains or cycles: name a cluster "+
-				"that does not set standby_of", source)
+				"that does not set %s", source, f.keys.Source.Name)
 	case f.partners[source] != "":
-		v.Problem(placement.StandbyKey,
+		v.Problem(f.keys.Source.Name,
 			"%s already has the standby cluster %s and can have only one: for more copies, add members "+
 				"to the existing standby cluster",
 			source, f.partners[source])
 	case f.inventory.Lookup().HasGaps(): // the source may be in that region; see validateLostRegions
 	default:
-		v.Problem(placement.StandbyKey, "the inventory has no cluster %q%s: use the cluster.name of another cluster, or "+
+		v.Problem(f.keys.Source.Name, "the inventory has no cluster %q%s: use the %s of another cluster, or "+
 			"postgresql://HOST:PORT for a server that pgrun does not manage", source,
-			spelling.DidYouMean(source, slices.Sorted(maps.Keys(f.clusters))))
+			spelling.DidYouMean(source, slices.Sorted(maps.Keys(f.clusters))), f.keys.Cluster)
 	}
 }
 

@@ -29,6 +29,7 @@ type Plan struct {
 	Hosts []string // all hosts of the run, in inventory order
 
 	options        Options
+	keys           placement.Keys
 	fleet          *fleet
 	within         *Plan    // for the plan of a diagnosis: the plan of its run
 	allowed        []string // the hosts that --limit and --local allow
@@ -91,7 +92,7 @@ func (p *Plan) IsAllowed(host string) bool { return slices.Contains(p.allowed, h
 func Prepare(ctx context.Context, o Options) (*Plan, error) {
 	o.Playbook = expandPlaybook(o)
 	p := &Plan{options: o, setups: map[string]wire.Setup{}, connections: map[string]inventory.Connection{},
-		signers: map[string]*signer{}, scopes: collectScopes(o)}
+		signers: map[string]*signer{}, scopes: collectScopes(o), keys: placement.FindKeys(o.Registry)}
 	p.collectVariables()
 	o.Inventory.Groups, o.Inventory.Sections = o.Registry.Groups(), o.Registry.Names()
 	if play, makesBundle := findBundlePlay(o.Playbook); makesBundle {
@@ -160,9 +161,9 @@ func (p *Plan) buildFleet(plays []PlannedPlay) *fleet {
 	withRoles := slices.DeleteFunc(slices.Clone(plays), func(planned PlannedPlay) bool {
 		return len(planned.Play.Roles) == 0
 	})
-	f := &fleet{inventory: o.Inventory, problems: o.Problems, byName: map[string]*member{}}
+	f := &fleet{inventory: o.Inventory, keys: p.keys, problems: o.Problems, byName: map[string]*member{}}
 	if len(withRoles) > 0 || len(plays) == 0 {
-		f = resolveFleet(o.Inventory, o.Registry, append(involvedHosts(o.Inventory, withRoles), p.monitoredHosts()...),
+		f = resolveFleet(o.Inventory, o.Registry, append(p.involvedHosts(withRoles), p.monitoredHosts()...),
 			o.Problems)
 	} else {
 		o.Inventory.Involve(nil, o.Problems)
@@ -320,7 +321,7 @@ func (p *Plan) sectionsFor(m *member) []string {
 			add(entry.Name)
 		}
 		_, journal := m.roles[entry.Name].(platform.JournalKeeper)
-		if _, turn := m.roles[entry.Name].(platform.TurnKeeper); turn || journal || entry.Name == placement.ClusterRole {
+		if _, turn := m.roles[entry.Name].(platform.TurnKeeper); turn || journal || entry.Name == p.keys.Cluster.Role {
 			add(entry.Name)
 		}
 	}

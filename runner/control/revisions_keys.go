@@ -10,15 +10,13 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/change/revision"
-	"github.com/pgrun/pgrun/internal/run/placement"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // keepsRevisions reports whether the run applies the inventory to a host of a cluster.
 func (p *Plan) keepsRevisions(host string) bool {
-	_, hasClusters := p.options.Registry.Find(placement.ClusterRole)
-	return hasClusters && len(p.applies[host]) > 0 && p.isInKnownGroup(host)
+	return p.keys.Cluster.Role != "" && len(p.applies[host]) > 0 && p.isInKnownGroup(host)
 }
 
 func appliesRoles(play playbooks.Play) bool {
@@ -28,7 +26,7 @@ func appliesRoles(play playbooks.Play) bool {
 // appliesAll reports whether a host gets all that the inventory has for it, as from site.yml.
 func (p *Plan) appliesAll(host string) bool {
 	isBuiltIn := func(planned PlannedPlay) bool { return planned.Play.BuiltIn && appliesRoles(planned.Play) }
-	return !p.setups[host].Tagged && slices.Contains(p.applies[host], placement.ClusterRole) &&
+	return !p.setups[host].Tagged && slices.Contains(p.applies[host], p.keys.Cluster.Role) &&
 		slices.ContainsFunc(p.Plays, isBuiltIn)
 }
 

@@ -205,10 +205,10 @@ func (l *lab) registry() runner.Registry {
 }
 
 type clusterSection struct {
-	Name      string `yaml:"name"`
+	Name      string `yaml:"name" placement:"cluster"`
 	Restarts  string `yaml:"restarts"`
-	Site      string `yaml:"site"`
-	StandbyOf string `yaml:"standby_of"`
+	Site      string `yaml:"site" placement:"site"`
+	StandbyOf string `yaml:"standby_of" placement:"source"`
 }
 
 func (c *clusterSection) PostponesRestarts() bool { return c.Restarts == "postpone" }

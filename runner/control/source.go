@@ -20,7 +20,6 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/queries"
-	"github.com/pgrun/pgrun/internal/run/placement"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
@@ -39,20 +38,20 @@ func (p *Plan) withoutSource(allowed []string) []string {
 	inv := p.options.Inventory
 	var clusters []string
 	for _, host := range inv.Hosts {
-		if name := placement.ClusterName(host); inv.InKnownGroup(host) && !slices.Contains(clusters, name) {
+		if name := p.keys.ClusterName(host); inv.InKnownGroup(host) && !slices.Contains(clusters, name) {
 			clusters = append(clusters, name)
 		}
 	}
 	if !slices.Contains(clusters, p.source) {
-		p.options.Problems.Add(config.Pos{File: "-e"}, "", "the inventory has no cluster %q%s: use the cluster.name of "+
-			"the source", p.source, spelling.DidYouMean(p.source, clusters))
+		p.options.Problems.Add(config.Pos{File: "-e"}, "", "the inventory has no cluster %q%s: use the %s of "+
+			"the source", p.source, spelling.DidYouMean(p.source, clusters), p.keys.Cluster)
 		return nil
 	}
 	allowed = slices.DeleteFunc(allowed,
-		func(host string) bool { return placement.ClusterName(inv.Host(host)) == p.source })
+		func(host string) bool { return p.keys.ClusterName(inv.Host(host)) == p.source })
 	if !slices.ContainsFunc(allowed, p.isInKnownGroup) {
 		p.options.Problems.Add(config.Pos{File: "-e"}, "", "%s cannot be a copy of itself, and the run has no other "+
-			"cluster: give the copy hosts and a cluster.name of its own, and select those hosts with -l", p.source)
+			"cluster: give the copy hosts and a %s of its own, and select those hosts with -l", p.source, p.keys.Cluster)
 	}
 	return allowed
 }

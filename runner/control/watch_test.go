@@ -7,14 +7,13 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/advice"
-	"github.com/pgrun/pgrun/internal/run/placement"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // lookout reports what it knows about other clusters, and always reports a fault for stock, even if it is not allowed
 // to.
 type lookout struct {
-	WatchedBy string `yaml:"watched_by"`
+	WatchedBy string `yaml:"watched_by" placement:"watcher"`
 }
 
 func (*lookout) Validate(*runner.View) {}
@@ -50,7 +49,7 @@ all:
 		"db2": {watched},
 	} {
 		l := newLab(t)
-		l.more = runner.Registry{{Name: placement.MonitorRole, New: func() runner.Role { return &lookout{} }}}
+		l.more = runner.Registry{{Name: "pgmonitor", New: func() runner.Role { return &lookout{} }}}
 		_, problems := l.run(inv, "- {hosts: all, roles: [{role: pgmonitor, action: status}]}\n", func(o *Options) { o.Limit, o.Check, o.Shows = limit, true, true })
 		var reported []string
 		for _, e := range l.events {

@@ -29,7 +29,7 @@ func (f *fleet) allowedPeers(cluster, group string) []runner.Peer {
 // setWatchers gives each host the addresses of the monitor hosts in another cluster that scrape it. It must run before
 // the roles' Claims methods, which use these addresses.
 func (f *fleet) setWatchers() {
-	f.watchers = placement.FindWatchers(f.inventory)
+	f.watchers = f.keys.FindWatchers(f.inventory)
 	for _, m := range f.members {
 		for _, monitor := range f.externalMonitors(m.cluster) {
 			m.watch.By = append(m.watch.By, monitor.Address)
@@ -101,7 +101,7 @@ func (p *Plan) findMonitoring(plays []PlannedPlay) {
 	p.monitoring = map[string]bool{}
 	for _, planned := range plays {
 		for _, entry := range planned.Play.Roles {
-			if entry.Role != placement.MonitorRole || p.options.Shows {
+			if entry.Role != p.keys.Watcher.Role || p.options.Shows {
 				continue
 			}
 			for _, host := range planned.Hosts {
@@ -115,14 +115,14 @@ func (p *Plan) findMonitoring(plays []PlannedPlay) {
 // valid even if --limit excludes them, because an error would drop them from the scrape targets.
 func (p *Plan) monitoredHosts() []*inventory.Host {
 	inv := p.options.Inventory
-	by, collecting := placement.FindWatchers(inv), map[string]bool{}
+	by, collecting := p.keys.FindWatchers(inv), map[string]bool{}
 	for name := range p.monitoring {
 		if host := inv.Host(name); placement.IsMonitor(host) {
-			collecting[placement.ClusterName(host)] = true
+			collecting[p.keys.ClusterName(host)] = true
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(inv.Hosts), func(host *inventory.Host) bool {
-		return !collecting[by[placement.ClusterName(host)]] || !inv.InKnownGroup(host)
+		return !collecting[by[p.keys.ClusterName(host)]] || !inv.InKnownGroup(host)
 	})
 }
 
@@ -135,7 +135,7 @@ func (p *Plan) validateMonitored() {
 			continue
 		}
 		for _, entry := range p.options.Registry {
-			if _, ok := m.roles[entry.Name].(platform.Rotator); ok || entry.Name == placement.ClusterRole {
+			if _, ok := m.roles[entry.Name].(platform.Rotator); ok || entry.Name == p.keys.Cluster.Role {
 				m.roles[entry.Name].Validate(p.fleet.roleView(m, entry.Name))
 			}
 		}
@@ -151,19 +151,19 @@ func (f *fleet) checkWatchers() {
 				placement.IsMonitor(m.host)
 		})
 		for _, m := range f.managedMembers(cluster) {
-			switch v := f.roleView(m, placement.MonitorRole); {
-			case placement.WatchedBy(m.host) != by:
-				v.Problem(placement.WatchedKey,
+			switch v := f.roleView(m, f.keys.Watcher.Role); {
+			case f.keys.Watcher.Of(m.host) != by:
+				v.Problem(f.keys.Watcher.Name,
 					"is %s for other hosts of %s, but not for %s: set it once, in the group \"all\" or in "+
 						"another group with all hosts of the cluster", by, cluster, m.host.Name)
 			case lost >= 0:
-				v.Problem(placement.WatchedKey, "the monitor host %s of %s has no address of its own, "+
+				v.Problem(f.keys.Watcher.Name, "the monitor host %s of %s has no address of its own, "+
 					"so cluster %s cannot allow it to connect: run without --limit to see the inventory errors of that host",
 					f.members[lost].host.Name, by, cluster)
 			case len(m.watch.By) == 0:
-				v.Problem(placement.WatchedKey,
-					"the inventory has no cluster %q with a host in the group %s: use the cluster.name of the "+
-						"cluster that contains the monitor hosts", by, runner.Monitors)
+				v.Problem(f.keys.Watcher.Name,
+					"the inventory has no cluster %q with a host in the group %s: use the %s of the "+
+						"cluster that contains the monitor hosts", by, runner.Monitors, f.keys.Cluster)
 			}
 		}
 	}
@@ -193,14 +193,14 @@ func (f *fleet) warnUnmonitored() {
 	f.problems.Warn(first.host.Pos(), "",
 		"no monitor host watches %s: set `%s: {%s: %s}` in the group \"all\" to use the monitor hosts of %[4]s. site.yml "+
 			"then installs exporters on the newly monitored hosts and restarts their etcd, one member at a time",
-		joinFirstFew(clusters), placement.MonitorRole, placement.WatchedKey, watching[0])
+		joinFirstFew(clusters), f.keys.Watcher.Role, f.keys.Watcher.Name, watching[0])
 }
 
 // warnAboutWatchers checks clusters that another cluster monitors. It warns if the run excludes the monitor hosts. It
 // also warns if the shared exporter password would be sent without TLS.
 func (p *Plan) warnAboutWatchers() {
 	f := p.fleet
-	applies := func(m *member) bool { return slices.Contains(p.applies[m.host.Name], placement.MonitorRole) }
+	applies := func(m *member) bool { return slices.Contains(p.applies[m.host.Name], p.keys.Watcher.Role) }
 	for _, cluster := range slices.Sorted(maps.Keys(f.watchers)) {
 		if !slices.ContainsFunc(f.managedMembers(cluster), applies) {
 			continue
@@ -235,7 +235,7 @@ func (p *Plan) inviteWatchers(plays []PlannedPlay, allowed []string) {
 	var missing []string
 	needed, meant := p.watchersOf(allowed)
 	for _, host := range o.Inventory.Hosts {
-		switch cluster := placement.ClusterName(host); {
+		switch cluster := p.keys.ClusterName(host); {
 		case !placement.IsMonitor(host) || !needed[cluster]:
 		case !slices.Contains(allowed, host.Name):
 			missing = append(missing, host.Name)
@@ -262,11 +262,11 @@ func (p *Plan) inviteWatchers(plays []PlannedPlay, allowed []string) {
 // the set "meant" holds the hosts' own clusters. Monitor hosts among the given hosts are ignored.
 func (p *Plan) watchersOf(hosts []string) (needed, meant map[string]bool) {
 	inv := p.options.Inventory
-	by := placement.FindWatchers(inv)
+	by := p.keys.FindWatchers(inv)
 	needed, meant = map[string]bool{}, map[string]bool{}
 	for _, name := range hosts {
 		if host := inv.Host(name); !placement.IsMonitor(host) && inv.InKnownGroup(host) {
-			needed[by[placement.ClusterName(host)]], meant[placement.ClusterName(host)] = true, true
+			needed[by[p.keys.ClusterName(host)]], meant[p.keys.ClusterName(host)] = true, true
 		}
 	}
 	return needed, meant

@@ -140,7 +140,7 @@ func (s *statusView) formatCluster(name string) string {
 
 // rankTable puts the table of the databases first.
 func (s *statusView) rankTable(role string) int {
-	if role == "patroni" {
+	if role == s.view.First {
 		return -1
 	}
 	return slices.Index(s.view.Last, role) + 1

@@ -28,7 +28,7 @@ func TestStatus(t *testing.T) {
 		return "orders"
 	}
 	var out bytes.Buffer
-	r := Status(&out, Options{Last: []string{"pki"}}, nil, []string{"db1", "db2", "db3", "x1"}, cluster)
+	r := Status(&out, Options{First: "patroni", Last: []string{"pki"}}, nil, []string{"db1", "db2", "db3", "x1"}, cluster)
 	for _, e := range []runner.Event{
 		{Event: runner.EventHost, Host: "db3", Failure: &runner.Failure{Problem: advice.Problem{Kind: advice.KindUnreachable,
 			What: advice.Say("no route to host")}}},

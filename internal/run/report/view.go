@@ -18,6 +18,7 @@ type Options struct {
 	Diff    bool // show the changes in files
 	Color   bool
 	Next    string   // what to do after a run that has changed something; "": nothing
+	First   string   // the role whose table comes first in the status
 	Last    []string // roles whose tables come last in the status
 	// Now returns the time; nil is time.Now.
 	Now func() time.Time
