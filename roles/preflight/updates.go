@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/internal/packages/bundle"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -28,6 +29,8 @@ const offersStep = "available package versions"
 type cachedOffers struct {
 	Of      string   `json:"of"`      // digest of the query's inputs
 	Waiting []string `json:"waiting"` // "patroni 4.0.7-1 -> 4.0.7-2"
+
+	Format release.Format `json:"format"`
 }
 
 // noteUpdates warns about newer versions of the packages that pgrun has put on hold. Neither site.yml nor the host's

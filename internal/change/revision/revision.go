@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -84,6 +85,8 @@ type Revision struct {
 	// CompletedBy has repeated an unfinished revision with success, at the time Completed.
 	CompletedBy string    `json:"completed_by,omitempty"`
 	Completed   time.Time `json:"completed,omitzero"`
+
+	Format release.Format `json:"format"`
 }
 
 // SetChanges stores as much of the changes as a log of years has room for.

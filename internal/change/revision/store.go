@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -37,6 +38,8 @@ type stateLine struct {
 	State
 	// LogBytes reveals a truncated log to a run that does not parse it.
 	LogBytes int `json:"log_bytes"`
+
+	Format release.Format `json:"format"`
 }
 
 // ReadState returns a host's record without the log.
@@ -95,7 +98,7 @@ func Write(ctx context.Context, h modules.Host, cluster string, update Record) e
 		}
 		lines, size = append(lines, append(line, '\n')), size+len(line)+1
 	}
-	first, err := json.Marshal(stateLine{update.State, size})
+	first, err := json.Marshal(stateLine{State: update.State, LogBytes: size})
 	if err != nil {
 		return fmt.Errorf("cannot encode the applied keys: %w", err)
 	}

@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/etcd/journalkey"
 	"github.com/pgrun/pgrun/modules"
@@ -33,6 +34,7 @@ func Write(ctx context.Context, h modules.Host, v *runner.View, j *runner.Journa
 			return fmt.Errorf("the data of %s is not a JSON object: %w", j.Procedure, err)
 		}
 	}
+	stored["format"], _ = release.Format{}.MarshalJSON() // it cannot fail
 	var err error
 	if stored[header], err = json.Marshal(j); err != nil {
 		return err

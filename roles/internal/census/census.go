@@ -20,6 +20,7 @@ import (
 	"io/fs"
 	"path"
 
+	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -36,6 +37,8 @@ type Census struct {
 	Prepared PreparedList      `json:"prepared,omitempty"`
 	// Shared holds the shared catalogs by name. It is empty without a superuser's privileges.
 	Shared map[string]Catalog `json:"shared,omitempty"`
+
+	Format release.Format `json:"format"`
 }
 
 // Database describes a database and its content. Content is empty unless IsRead.

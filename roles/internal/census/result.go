@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -15,6 +16,8 @@ type Result struct {
 	Reports  []string `json:"reports"`
 	Warnings []string `json:"warnings"`
 	Failure  string   `json:"failure"` // fails the run; "" if the outcome is as planned
+
+	Format release.Format `json:"format"`
 }
 
 // ResultFile returns the file of a stored Result, which the procedure removes in its last step.

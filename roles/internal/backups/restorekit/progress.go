@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/linux"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
@@ -47,6 +48,8 @@ type Extent struct {
 	From  int64     `json:"from"`
 	To    int64     `json:"to"`             // 0 if it is unknown
 	Began time.Time `json:"began,omitzero"` // zero for a copy that resumes
+
+	Format release.Format `json:"format"`
 }
 
 // Gauge reads the work on restored data.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/host/procfs"
+	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -29,6 +30,8 @@ type state struct {
 	Back   bool     `json:"back,omitempty"`  // they have started again
 
 	currentBoot string
+
+	Format release.Format `json:"format"`
 }
 
 func (s state) hasRebooted() bool { return s.Boot != "" && s.Boot != s.currentBoot }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/roles/internal/state/rebuildstate"
 	"github.com/pgrun/pgrun/runner"
@@ -23,6 +24,8 @@ type position struct {
 	Obstacle   string `json:"obstacle,omitempty"`
 	WasPrimary bool   `json:"was_primary,omitempty"`
 	Priority   int    `json:"priority,omitempty"` // the tag failover_priority
+
+	Format release.Format `json:"format"`
 }
 
 func (p position) String() string {

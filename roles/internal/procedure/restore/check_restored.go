@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/guard/override"
+	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/modules"
@@ -31,6 +32,8 @@ type checkResult struct {
 	Began  time.Time     `json:"began"` // the plan's start time
 	Needs  census.Census `json:"needs"` // only entries that name files, deduplicated, because etcd values must be small
 	Faults []string      `json:"faults"`
+
+	Format release.Format `json:"format"`
 }
 
 func checkResultKey(v *runner.View) []byte {

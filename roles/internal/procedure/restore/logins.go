@@ -8,6 +8,7 @@ import (
 	"io/fs"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/census"
@@ -82,6 +83,8 @@ type carriedRoles struct {
 	Locked  []string `json:"locked"`
 	// IsCarried is not set if no server could tell the present roles.
 	IsCarried bool `json:"carried,omitempty"`
+
+	Format release.Format `json:"format"`
 }
 
 // saveRoles returns the step that saves the present roles, if this host's server can tell them.

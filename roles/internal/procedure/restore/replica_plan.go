@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
@@ -34,6 +35,8 @@ type replicaPlan struct {
 	Stop  wal.LSN `json:"stop"`
 	Phase phase   `json:"phase"`
 	Fork  *fork   `json:"fork"`
+
+	Format release.Format `json:"format"`
 }
 
 // phase is how far the restoring host is.

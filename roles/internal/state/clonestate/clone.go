@@ -9,6 +9,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/journal"
@@ -75,6 +76,8 @@ type State struct {
 	Followed bool `json:"followed,omitempty"` // the other members have it too
 
 	journal *runner.Journal
+
+	Format release.Format `json:"format"`
 }
 
 // Read returns the state of the open procedure, or nil if there is none.

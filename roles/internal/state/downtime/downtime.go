@@ -13,6 +13,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/linux"
+	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/footprint"
 	"github.com/pgrun/pgrun/runner"
@@ -27,6 +28,8 @@ type Record struct {
 	Leader string `json:"leader,omitempty"`
 	// Footprints are what start.yml starts, or what destroy.yml removes. A resumed run could not find them again.
 	Footprints []runner.Footprint `json:"footprints"`
+
+	Format release.Format `json:"format"`
 }
 
 // Save stores the record on the host.

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/modules"
@@ -101,6 +102,8 @@ type Progress struct {
 	Leader string `json:"leader"`
 	// HasStarted is set once that member is the leader. Until then, all others must stay stopped.
 	HasStarted bool `json:"started"`
+
+	Format release.Format `json:"format"`
 }
 
 // ProgressKey returns the key of Progress. All other keys of the procedure begin with it.

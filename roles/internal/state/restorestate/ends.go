@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -16,6 +17,8 @@ import (
 type End struct {
 	Timeline int    `json:"timeline"`
 	Position uint64 `json:"position"`
+
+	Format release.Format `json:"format"`
 }
 
 // After reports whether e is later in the WAL than other.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -18,6 +19,8 @@ type Past struct {
 	To       time.Time `json:"to"`       // up to this time, both timelines have the same data
 	At       time.Time `json:"at"`       // when the restored data replaced the old data
 	Timeline int       `json:"timeline"` // the timeline before the restore
+
+	Format release.Format `json:"format"`
 }
 
 func pastKey(v *runner.View) []byte { return []byte("/pgrun/" + v.Cluster + "/restored") }

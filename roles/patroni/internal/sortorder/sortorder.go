@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
@@ -28,6 +29,8 @@ const maxRecordAge = time.Hour
 type record struct {
 	collation.Libraries
 	Taken time.Time `json:"taken"`
+
+	Format release.Format `json:"format"`
 }
 
 func recordKey(v *runner.View) []byte { return []byte("/pgrun/" + v.Cluster + "/collation") }
