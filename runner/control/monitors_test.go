@@ -30,7 +30,8 @@ all:
 	} {
 		l := newLab(t)
 		// So pgrun does not manage web1.
-		l.more = runner.Registry{{Name: "server", Group: "servers", New: func() runner.Role { return &server{l.self} }}}
+		l.more = runner.Registry{{Name: "server", Group: "servers", New: func() runner.Role { return &server{l.self} }},
+			{Name: "pgmonitor", New: func() runner.Role { return &lookout{} }}}
 		var problems *config.Problems
 		if _, err := l.prepare(c.inventory, "- {hosts: all, roles: [thing]}\n", func(o *Options) { o.Limit, problems = c.limit, o.Problems }); err != nil {
 			t.Fatal(err)

@@ -187,7 +187,7 @@ func (f *fleet) warnUnmonitored() {
 			}
 		}
 	}
-	if len(watching) == 0 || first == nil {
+	if len(watching) == 0 || first == nil || f.keys.Watcher.Role == "" {
 		return
 	}
 	f.problems.Warn(first.host.Pos(), "",

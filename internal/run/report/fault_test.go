@@ -53,7 +53,7 @@ func TestPlanShowsEndlessOutage(t *testing.T) {
 
 func TestDatabasesTableComesFirst(t *testing.T) {
 	var out strings.Builder
-	r := Status(&out, Options{}, nil, []string{"db1"}, func(string) string { return "orders" })
+	r := Status(&out, Options{First: "patroni"}, nil, []string{"db1"}, func(string) string { return "orders" })
 	r.Event(runner.Event{Event: runner.EventStatus, Host: "db1", Role: "pki", Step: "first to end", Why: "etcd"})
 	r.Event(runner.Event{Event: runner.EventStatus, Host: "db1", Role: "patroni", Step: "role", Why: "leader"})
 	if err := r.Close(); err != nil {
