@@ -17,4 +17,4 @@
 
 - name: switchover # title: switch over to another member
   hosts: postgres
-  roles: [{role: patroni, action: switchover, with: [to, force]}]
+  roles: [{role: patroni, action: switchover, with: [to, force, reindex]}]

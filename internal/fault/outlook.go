@@ -15,6 +15,7 @@ const (
 	DatabaseConnectionLimit Code = "database-connection-limit"
 	ChecksumFailures        Code = "checksum-failures"
 	CollationMismatch       Code = "collation-mismatch"
+	CollationRebuild        Code = "collation-rebuild"
 )
 
 // IsReplicated reports whether clients meet the fault on every member, although only the leader reports it.

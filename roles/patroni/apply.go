@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/packages/versions"
+	"github.com/pgrun/pgrun/internal/pg/pgcollation"
 	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
@@ -186,7 +187,8 @@ func (r *run) buildConfig(ctx context.Context, t *runner.Target) ([]byte, error)
 	var mark string
 	machine.Memory, mark = conf.ChooseMemory(ctx, t.Observer, machine.Memory)
 	text, err := r.withSection(decided).renderConfig(t.Observer, machine, limit)
-	return append(text, mark...), err
+	installed, _ := modules.ReadText(ctx, t, conf.Path) // a new member has no tag of the watch
+	return []byte(pgcollation.SetTag(string(text)+mark, pgcollation.ReadTag(installed))), err
 }
 
 // Installation returns Patroni's packages. It fails if the host is configured as a different member.

@@ -17,6 +17,7 @@ import (
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/internal/status/details"
 	"github.com/pgrun/pgrun/internal/status/record"
+	"github.com/pgrun/pgrun/roles/internal/collation"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/fence"
 	"github.com/pgrun/pgrun/roles/internal/member/maintenance"
@@ -136,6 +137,7 @@ func (r *Role) memberStatus(ctx context.Context, server *sessions.Server, node r
 	var gate health.Gate
 	var snapshot rest.Snapshot
 	var ofFiles, ofServer []runner.Finding
+	var ofCollations runner.Status
 	unanswered := runInParallel(func() error {
 		gate, snapshot = r.asMember().Inspect(ctx, o.Reader, o.View)
 		return nil
@@ -148,6 +150,7 @@ func (r *Role) memberStatus(ctx context.Context, server *sessions.Server, node r
 	}, func() error {
 		if measures {
 			logged = logfaults.ReadServer(ctx, o, node.TakesWrites(), server.NameDataFile)
+			ofCollations = r.readCollations(ctx, o, node)
 		}
 		return nil
 	})
@@ -161,6 +164,7 @@ func (r *Role) memberStatus(ctx context.Context, server *sessions.Server, node r
 	}
 	own, _ := snapshot.Clusters[o.Host.Name].Member(o.Host.Name)
 	addFacts(status, o.Host.Name, node, snapshot, work)
+	status.Facts = append(status.Facts, ofCollations.Facts...)
 	status.Notes = slices.Concat(status.Notes, notes, preferredSiteNotes(o.View, snapshot.Clusters[o.Host.Name]))
 	record.Add(status, r.observeCluster(ctx, o, node, gate, snapshot))
 	status.AddFindings(r.findClusterCauses(ctx, o, node, snapshot)...)
@@ -174,13 +178,20 @@ func (r *Role) memberStatus(ctx context.Context, server *sessions.Server, node r
 	status.AddFindings(slices.Concat(ofLag, explainLeadership(ctx, o, node, snapshot),
 		explainMemberDown(ctx, o, gate.Findings(snapshot)))...)
 	status.AddFindings(classifyStale(ofFiles, ofServer)...)
-	status.AddFindings(ofServer...)
+	status.AddFindings(slices.Concat(ofServer, ofCollations.Findings)...)
 	status.Notes = append(status.Notes, server.ExaminePoolSuspects(ctx, logged.PoolSuspects)...)
 	record.Add(status, server.ListSessionStates(node.HoldsLock())...)
 	serverlimits.ExamineSuspects(ctx, server, &logged, ofServer)
 	logged.ExcuseBarred(server.Barred)
 	logged.AddTo(status)
 	return errors.Join(unanswered, unknownDelay, standbykit.Status(ctx, o, node, status))
+}
+
+func (r *Role) readCollations(ctx context.Context, o *runner.Observer, node rest.Node) runner.Status {
+	return collation.Member{
+		Node: node, Data: member.Paths(o.View).Data, Prefix: r.asMember().Prefix(o.View),
+		IsExpected: standbykit.MayReindex(o.View) && rest.Standby(ctx, o, o.View),
+	}.ReadStatus(ctx, o)
 }
 
 func describeOldMajor(runs, wanted int) runner.Finding {

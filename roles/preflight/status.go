@@ -1,6 +1,7 @@
 package preflight
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,6 +33,7 @@ func (r *Role) machineStatus(ctx context.Context, o *runner.Observer) (status ru
 	unusable, programErr := program.Faults(ctx, o)
 	status.AddFindings(unusable...)
 	resize.AddStatus(ctx, o, &status)
+	status.Add(details.FactSystem, strings.TrimSpace(o.Facts.OS+" "+cmp.Or(o.Facts.Version, o.Facts.Codename)))
 	return status, errors.Join(diskErr, portErr, programErr)
 }
 

@@ -46,7 +46,13 @@ type memberKey struct {
 	Role, State string
 	Version     string
 	Timeline    int
+	Tags        collationTag
 	lease       api.Lease
+}
+
+// collationTag has pgcollation.Tag.
+type collationTag struct {
+	Differs string `json:"collation_differs"`
 }
 
 // address returns HOST:PORT of the member's server, or "".
@@ -101,7 +107,7 @@ func formatSync(sync rules.Sync) []byte {
 }
 
 // marshal is for this package's records, which JSON can always represent.
-func marshal[T syncValue | rules.Term | handover | report | holdPatch](record T) []byte {
+func marshal[T syncValue | rules.Term | handover | report | holdPatch | CollationRecord](record T) []byte {
 	text, _ := json.Marshal(record)
 	return text
 }

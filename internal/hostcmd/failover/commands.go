@@ -15,7 +15,7 @@ import (
 
 // Commands lists the helper commands of this package.
 func Commands() []helper.Command {
-	return []helper.Command{Prove(), Watch(), MayReload(), MayRewind(), Request()}
+	return []helper.Command{Prove(), Watch(), MayReload(), MayRewind(), Request(), Retag()}
 }
 
 func newCommand(name string, needs int, run func(ctx context.Context, m *member, args []string) (int, error),
@@ -52,7 +52,7 @@ func Watch() helper.Command {
 		}
 		ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM)
 		defer stop()
-		return 0, m.runWatch(ctx, limits)
+		return m.runWatch(ctx, limits)
 	})
 }
 

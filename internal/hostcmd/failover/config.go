@@ -40,7 +40,10 @@ type config struct {
 			SocketDir string `yaml:"unix_socket_directories"`
 		}
 	}
-	Tags     struct{ ReplicateFrom string }
+	Tags struct {
+		ReplicateFrom string
+		Differs       string `yaml:"collation_differs"`
+	}
 	Watchdog struct{ Mode, Device, Identity string }
 }
 
@@ -52,6 +55,8 @@ type member struct {
 	etcd api.Client
 	web  *webClient
 	out  io.Writer
+	// needsReload is set while PostgreSQL has not read what restrict has written.
+	needsReload bool
 }
 
 func newMember(out io.Writer) (*member, error) {

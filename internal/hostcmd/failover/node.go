@@ -24,6 +24,7 @@ type node struct {
 	} `json:"xlog"`
 	Senders []sender `json:"replication"`
 	Tags    struct {
+		collationTag
 		NoFailover dcsvalue.Scalar
 		Priority   dcsvalue.Scalar `json:"failover_priority"`
 	}
@@ -45,6 +46,7 @@ func (n node) position() rules.Position {
 // describeReplica applies the conditions of Patroni's election, which a handover skips.
 func (c *cluster) describeReplica(name string, n node) rules.Replica {
 	r := rules.Replica{Name: name, Position: n.position(), Priority: int(n.Tags.Priority.ParseInt(1))}
+	r.SortsDifferently = n.Tags.Differs != ""
 	r.Backlog = int64(r.Position.LSN - n.WAL.Replayed)
 	lag := int64(c.leaderPosition()) - int64(r.Position.LSN)
 	r.CanLead = n.State == "running" && !n.Tags.NoFailover.IsOn() && r.Priority > 0 && !n.HasNoWatchdog &&

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/hostcmd/failover/rules"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 )
@@ -21,6 +22,8 @@ const (
 	catchUpTime = 300 * time.Millisecond
 	// maxReplayStall is how long replay may stand still before another replica is preferred.
 	maxReplayStall = 3 * time.Second
+	// maxCatchUp is how long a candidate that would have to rebuild indexes waits for another replica.
+	maxCatchUp = 15 * time.Second
 )
 
 // proof is one run of pre_promote.
@@ -36,6 +39,9 @@ type proof struct {
 	replay      replayWatch
 	positionSum positionSum
 	logged      string
+	// provedAt is when the proof first held, for a member that sorts differently.
+	provedAt   time.Time
+	hasBlocked bool
 }
 
 // errRefused ends a proof with a result that waiting would not change.
@@ -102,9 +108,12 @@ func (p *proof) attempt(ctx context.Context, c *cluster) error {
 		if err := p.enforce(ctx, c, verdict); err != nil {
 			return err
 		}
-		if err := p.checkReplay(ctx, c, own.node, others); err != nil {
+		if err := p.checkReplay(ctx, c, own.node, slices.Clone(others)); err != nil {
 			return err
 		}
+	}
+	if err := p.checkCollations(ctx, c, candidate, others, isForced || request.Leader != ""); err != nil {
+		return err
 	}
 	if err := p.recordSlotGaps(ctx, c, request.Leader != "" && c.release().Reason == ""); err != nil {
 		return err
@@ -202,6 +211,32 @@ func (p *proof) checkReplay(ctx context.Context, c *cluster, own node, others []
 		return p.passKey(ctx, c, successor, "this member's replay hangs")
 	}
 	return errors.New("this member's replay hangs")
+}
+
+// checkCollations makes a member that sorts differently the last choice, unless an operator has chosen it: it passes the
+// key to another replica as soon as that one has all its WAL. Failing that, it blocks the affected databases.
+func (p *proof) checkCollations(ctx context.Context, c *cluster, own rules.Replica, others []rules.Replica,
+	isChosen bool,
+) error {
+	if own.SortsDifferently && !isChosen {
+		if p.provedAt.IsZero() {
+			p.provedAt = time.Now()
+		}
+		better := lists.Filter(others, func(r rules.Replica) bool { return r.CanLead && !r.SortsDifferently })
+		level := lists.Filter(better, func(r rules.Replica) bool { return !own.Position.IsAhead(r.Position) })
+		if len(level) > 0 {
+			return p.passKey(ctx, c, rules.ChooseBest(level), "this member sorts text differently")
+		}
+		if len(better) > 0 && time.Since(p.provedAt) < maxCatchUp {
+			return fmt.Errorf("%s has no indexes to rebuild, but still lacks WAL", rules.ChooseBest(better))
+		}
+	}
+	if p.hasBlocked {
+		return nil
+	}
+	err := p.blockStale(ctx, c)
+	p.hasBlocked = err == nil
+	return err
 }
 
 // passKey always returns an error, since the member is not promoted.

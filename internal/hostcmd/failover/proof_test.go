@@ -3,6 +3,7 @@ package failover
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -99,6 +100,42 @@ func TestTheProofInQuorumMode(t *testing.T) {
 		"the key is lost just before the term is written": {
 			mode: modeQuorum, sync: voterA, wantHolder: "l", wantSync: voterA,
 			afterKey: func(f *fakeCluster) { f.beforeTransaction = func() { f.put(leaderKey, "l") } },
+		},
+	})
+}
+
+func TestAMemberThatSortsDifferentlyIsTheLastChoice(t *testing.T) {
+	tag := func(f *fakeCluster, name string) {
+		f.lock.Lock()
+		defer f.lock.Unlock()
+		f.nodes[name] = strings.Replace(f.nodes[name], `"collation_differs":""`, `"collation_differs":"glibc"`, 1)
+	}
+	differs := func(lsn int, names ...string) func(*fakeCluster) {
+		return func(f *fakeCluster) {
+			followA(lsn)(f)
+			for _, name := range names {
+				tag(f, name)
+			}
+		}
+	}
+	runProofs(t, map[string]proofCase{
+		"the other voter is level": {
+			mode: modeQuorum, sync: twoVoters, afterKey: differs(100, "a"), wantHolder: "b", wantSync: twoVoters,
+		},
+		"the other voter catches up": {
+			mode: modeQuorum, sync: twoVoters, wantHolder: "b", wantSync: twoVoters,
+			afterKey: func(f *fakeCluster) {
+				differs(99, "a")(f)
+				time.AfterFunc(5*time.Second, func() { f.runReplica("b", 100) })
+			},
+		},
+		"the other voter stays behind": {
+			mode: modeQuorum, sync: twoVoters, afterKey: differs(99, "a"),
+			isPromoted: true, isProved: true, wantHolder: "a", wantSync: twoVoters,
+		},
+		"both differ": {
+			mode: modeQuorum, sync: twoVoters, afterKey: differs(100, "a", "b"),
+			isPromoted: true, isProved: true, wantHolder: "a", wantSync: twoVoters,
 		},
 	})
 }

@@ -6,10 +6,12 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/hostcmd/failover/rules"
+	"github.com/pgrun/pgrun/internal/pg/pgcollation"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -40,22 +42,34 @@ type watch struct {
 	wokenAt  time.Time
 	wasHeld  bool // the leader key, by this member
 
-	disk      diskWatch
-	stall     stallWatch
-	etcdMoved time.Time
-	forSlots  chan *cluster
+	disk                    diskWatch
+	stall                   stallWatch
+	etcdMoved               time.Time
+	forSlots, forCollations chan *cluster
 }
 
-// runWatch returns when ctx ends. When pgrun has replaced the binary or the configuration, it executes the binary
-// again, so that its unit stays active.
-func (m *member) runWatch(ctx context.Context, limits Limits) error {
-	w := &watch{member: m, limits: limits, stopProber: func() {}, forSlots: make(chan *cluster)}
+// runWatch returns when ctx ends, or with one of RetagExitCodes. When pgrun has replaced the binary or the
+// configuration, it executes the binary again, so that its unit stays active.
+func (m *member) runWatch(ctx context.Context, limits Limits) (int, error) {
+	w := &watch{member: m, limits: limits, stopProber: func() {}}
+	w.forSlots, w.forCollations = make(chan *cluster), make(chan *cluster)
 	defer func() { w.stopProber() }()
 	defer close(w.forSlots)
+	defer close(w.forCollations)
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	var exitCode atomic.Int64
 	go m.watchSlots(ctx, w.forSlots)
+	go m.watchCollations(ctx, w.forCollations, func(wanted pgcollation.Providers) {
+		if code := m.chooseRetagCode(wanted); code != 0 {
+			m.logf("restarting to set the tag %s to %q", pgcollation.Tag, wanted)
+			exitCode.Store(int64(code))
+			stop()
+		}
+	})
 	self, err := os.Executable()
 	if err != nil {
-		return err
+		return 1, err
 	}
 	isOutdated := watchFiles(self, configPath)
 	var logged string
@@ -74,7 +88,7 @@ func (m *member) runWatch(ctx context.Context, limits Limits) error {
 	if ctx.Err() == nil {
 		err = syscall.Exec(self, os.Args, os.Environ())
 	}
-	return err
+	return int(exitCode.Load()), err
 }
 
 func watchFiles(paths ...string) (isAnyReplaced func() bool) {
@@ -149,9 +163,11 @@ func (w *watch) look(ctx context.Context) error {
 			return w.fence(ctx, c)
 		}
 	}
-	select {
-	case w.forSlots <- c:
-	default: // it is busy
+	for _, beside := range []chan *cluster{w.forSlots, w.forCollations} {
+		select {
+		case beside <- c:
+		default: // it is busy
+		}
 	}
 	if c.holder == w.Name {
 		return w.lookAsLeader(ctx, c)

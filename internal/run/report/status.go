@@ -11,6 +11,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/status/details"
 	"github.com/pgrun/pgrun/internal/status/diagnosis"
 	"github.com/pgrun/pgrun/internal/status/observed"
 	"github.com/pgrun/pgrun/runner"
@@ -125,17 +126,35 @@ func (s *statusView) formatCluster(name string) string {
 		text += s.view.colorize(green, "healthy") + "\n" + s.formatImpact(impact, true) + s.formatCrashes(name)
 	}
 	text += s.formatWork(name)
+	uniform := s.listUniform(name)
+	isShown := func(e runner.Event) bool { return in(e) && !uniform[e.Step] }
 	var roles []string
 	for _, fact := range s.inOrder(s.facts) {
-		if in(fact) && !slices.Contains(roles, fact.Role) {
+		if isShown(fact) && !slices.Contains(roles, fact.Role) {
 			roles = append(roles, fact.Role)
 		}
 	}
 	slices.SortStableFunc(roles, func(a, b string) int { return s.rankTable(a) - s.rankTable(b) })
 	for _, role := range roles {
-		text += "\n" + s.formatTable(role, func(e runner.Event) bool { return in(e) && e.Role == role })
+		text += "\n" + s.formatTable(role, func(e runner.Event) bool { return isShown(e) && e.Role == role })
 	}
 	return text + s.formatStatements(name) + s.formatNotes(name)
+}
+
+// listUniform returns the facts that matter only while hosts differ in them, and in which a cluster's do not.
+func (s *statusView) listUniform(cluster string) map[string]bool {
+	first, uniform := map[string]string{}, map[string]bool{}
+	for _, e := range s.facts {
+		if !details.IsShownIfMixed(e.Step) || s.clusterFor(e) != cluster {
+			continue
+		}
+		if value, isKnown := first[e.Step]; !isKnown {
+			first[e.Step], uniform[e.Step] = e.Why, true
+		} else if value != e.Why {
+			uniform[e.Step] = false
+		}
+	}
+	return uniform
 }
 
 // rankTable puts the table of the databases first.

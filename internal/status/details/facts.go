@@ -14,4 +14,12 @@ const (
 	FactClients    = "clients"
 	FactLastBackup = "last backup"
 	FactValidUntil = "valid until"
+	FactSystem     = "system"
+	FactGlibc      = "glibc"
+	FactICU        = "ICU"
 )
+
+// IsShownIfMixed reports whether the text output leaves a fact out while all hosts of a cluster have the same value.
+func IsShownIfMixed(fact string) bool {
+	return fact == FactSystem || fact == FactGlibc || fact == FactICU
+}

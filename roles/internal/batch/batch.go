@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/gauge"
+	"github.com/pgrun/pgrun/internal/pg/pgcollation"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/pgtext"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -22,11 +23,8 @@ type Database struct {
 
 // ListDatabases returns the databases that accept connections.
 func ListDatabases(ctx context.Context, r modules.Reader, server postgres.Server) ([]Database, error) {
-	const read = `SELECT pg_catalog.json_agg(datname ORDER BY datname) FROM pg_catalog.pg_database
-WHERE datallowconn AND datconnlimit OPERATOR(pg_catalog.<>) '-2';
-`
 	var names []string
-	if err := server.Query(ctx, r, "postgres", read, nil, &names); err != nil {
+	if err := server.Query(ctx, r, "postgres", pgcollation.ListDatabases, nil, &names); err != nil {
 		return nil, err
 	}
 	var databases []Database

@@ -1,4 +1,5 @@
-// Package collation knows the libraries that decide how text sorts: glibc and ICU.
+// Package collation knows the libraries that decide how text sorts, glibc and ICU, and rebuilds the indexes that depend
+// on another release of them.
 package collation
 
 import (
@@ -7,6 +8,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/packages/versions"
+	"github.com/pgrun/pgrun/internal/pg/pgcollation"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 )
@@ -14,7 +16,7 @@ import (
 // The reason and the last advice of a refusal.
 const (
 	Harm   = "indexes on text that were built with the former order would miss rows and accept duplicates"
-	Advice = "or move the cluster to new hosts, as docs/system-upgrade.md describes under \"A new release of the system\""
+	Advice = "or upgrade all hosts, as docs/system-upgrade.md describes under \"A new release of the system\""
 )
 
 var (
@@ -31,12 +33,6 @@ func IsChangedBy(name, from, to string) bool {
 	return from != "" && sortingPackage.MatchString(name) && parseRelease(from) != parseRelease(to)
 }
 
-// Libraries holds the releases of the libraries; "" is one that is unknown or does not matter.
-type Libraries struct {
-	Glibc string `json:"glibc,omitempty"`
-	ICU   string `json:"icu,omitempty"`
-}
-
 // ReadGlibc returns the release of the installed glibc.
 func ReadGlibc(ctx context.Context, r modules.Reader) (string, error) {
 	version, err := apt.InstalledVersion(ctx, r, "libc6")
@@ -44,31 +40,21 @@ func ReadGlibc(ctx context.Context, r modules.Reader) (string, error) {
 }
 
 // ReadLibraries returns the libraries that the installed package of a PostgreSQL server sorts with.
-func ReadLibraries(ctx context.Context, r modules.Reader, server string) (Libraries, error) {
+func ReadLibraries(ctx context.Context, r modules.Reader, server string) (pgcollation.Libraries, error) {
 	glibc, err := ReadGlibc(ctx, r)
 	if err != nil {
-		return Libraries{}, err
+		return pgcollation.Libraries{}, err
 	}
 	const maxStatus = 64 << 20
 	status, err := r.ReadFile(ctx, "/var/lib/dpkg/status", maxStatus)
 	if err != nil {
-		return Libraries{}, err
+		return pgcollation.Libraries{}, err
 	}
-	l := Libraries{Glibc: glibc}
+	l := pgcollation.Libraries{Glibc: glibc}
 	_, rest, _ := strings.Cut("\n"+string(status), "\nPackage: "+server+"\n")
 	paragraph, _, _ := strings.Cut(rest, "\n\n")
 	if found := icuDependency.FindStringSubmatch(paragraph); found != nil {
 		l.ICU = found[1]
 	}
 	return l, nil
-}
-
-// Compare describes how these libraries differ from those that a cluster depends on.
-func (l Libraries) Compare(cluster Libraries) (differences []string) {
-	for _, pair := range [][3]string{{"glibc", l.Glibc, cluster.Glibc}, {"ICU", l.ICU, cluster.ICU}} {
-		if name, own, needed := pair[0], pair[1], pair[2]; own != "" && needed != "" && own != needed {
-			differences = append(differences, name+" "+own+" instead of "+needed)
-		}
-	}
-	return differences
 }

@@ -15,7 +15,9 @@ type Replica struct {
 	// CanLead means that Patroni would promote the member, and that its replay does not hang.
 	CanLead  bool
 	Priority int
-	Backlog  int64 // bytes that it has received and not replayed
+	// SortsDifferently means that clients would wait for the rebuild of indexes.
+	SortsDifferently bool
+	Backlog          int64 // bytes that it has received and not replayed
 }
 
 // Outcome is what a candidate does next.
@@ -132,7 +134,7 @@ func (s State) NextTerm(candidate Replica, isProved bool) (Term, Sync) {
 }
 
 // ChooseBest returns the name of the replica that should be promoted, or "" if none can lead. It has the most WAL, then
-// the highest priority, then the least to replay.
+// no indexes to rebuild, then the highest priority, then the least to replay.
 func ChooseBest(replicas []Replica) string {
 	replicas = slices.DeleteFunc(slices.Clone(replicas), func(r Replica) bool { return !r.CanLead })
 	if len(replicas) == 0 {
@@ -140,8 +142,16 @@ func ChooseBest(replicas []Replica) string {
 	}
 	return slices.MaxFunc(replicas, func(a, b Replica) int {
 		return cmp.Or(cmp.Compare(a.Position.Timeline, b.Position.Timeline), cmp.Compare(a.Position.LSN, b.Position.LSN),
-			cmp.Compare(a.Priority, b.Priority), cmp.Compare(b.Backlog, a.Backlog), cmp.Compare(b.Name, a.Name))
+			cmp.Compare(b.countRebuilds(), a.countRebuilds()), cmp.Compare(a.Priority, b.Priority),
+			cmp.Compare(b.Backlog, a.Backlog), cmp.Compare(b.Name, a.Name))
 	}).Name
+}
+
+func (r Replica) countRebuilds() int {
+	if r.SortsDifferently {
+		return 1
+	}
+	return 0
 }
 
 // ChooseSuccessor returns the voter that should get the key of a leader that does not serve. It returns "" if the

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/neterr"
+	"github.com/pgrun/pgrun/internal/pg/pgcollation"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
@@ -227,4 +228,10 @@ func SynchronousMode(v *runner.View) string {
 		return "off"
 	}
 	return published.Synchronous
+}
+
+// Differing returns the libraries with which a member sorts differently from the indexes, given its tags.
+func Differing[Tags ~map[string]any](tags Tags) pgcollation.Providers {
+	value, _ := tags[pgcollation.Tag].(string)
+	return pgcollation.ParseProviders(value)
 }

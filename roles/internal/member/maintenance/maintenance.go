@@ -20,6 +20,7 @@ import (
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/internal/collation"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/outage"
 	"github.com/pgrun/pgrun/roles/internal/member/settings"
@@ -71,6 +72,7 @@ func (w Work) Actions() []runner.Action {
 				{Name: "to", Form: "HOST", What: "the replica that takes over; by default the best one", Valid: ValidMember},
 				{Name: "force", Form: "true", What: "true, to wait for neither a running backup nor the archiver",
 					Valid: ValidTrue},
+				collation.ReindexVariable(ValidTrue),
 			},
 		},
 		{Name: "upgrade", OneByOne: true, Due: upgradeDue, Rank: memberRank, Early: w.checkHandover,

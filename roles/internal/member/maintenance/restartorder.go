@@ -66,7 +66,7 @@ func deferLeaderRestart(ctx context.Context, t *runner.Target, isLeader bool, ch
 		return false, err
 	}
 	snapshot := rest.TakeSnapshot(ctx, t, t.Group("postgres"))
-	names, _, err := outage.ChooseSuccessor(ctx, t, choice, snapshot.Clusters[t.Host.Name], snapshot)
+	names, _, err := new(outage.Outage).ChooseSuccessor(ctx, t, choice, snapshot.Clusters[t.Host.Name], snapshot)
 	if err != nil {
 		return false, nil // the switchover reports the problem
 	}

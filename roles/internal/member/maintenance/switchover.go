@@ -189,7 +189,7 @@ func (w Work) prepareSwitchover(
 		if c.Leader() != t.Host.Name {
 			return nil, snapshot.Silent[t.Host.Name]
 		}
-		names, predicted, err = outage.ChooseSuccessor(ctx, t, choice, c, snapshot)
+		names, predicted, err = out.ChooseSuccessor(ctx, t, choice, c, snapshot)
 		return names, err
 	}
 	candidates, err = out.PrepareSwitchover(ctx, t,

@@ -71,7 +71,7 @@ func (r Routes) WarnOfUnchecked(t *runner.Target) {
 
 // ChooseSuccessor returns the candidates for a switchover: the best of those that the balancers, and
 // another member, can reach. It prefers one that has replayed.
-func ChooseSuccessor(
+func (out *Outage) ChooseSuccessor(
 	ctx context.Context, t *runner.Target, choice health.Successor, c rest.Cluster, snapshot rest.Snapshot,
 ) (candidates []string, predicted string, err error) {
 	routes, err := AskBalancers(ctx, t.Observer)
@@ -83,6 +83,9 @@ func ChooseSuccessor(
 		return nil, "", err
 	}
 	if candidates, err = choice.Choose(withReplayLags(ctx, t.Observer, c, snapshot), snapshot); err != nil {
+		return nil, "", err
+	}
+	if err := out.planRebuild(ctx, t, candidates[0], health.Differing(candidates[0], snapshot)); err != nil {
 		return nil, "", err
 	}
 	routes.WarnOfUnchecked(t)

@@ -12,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/collation"
 	"github.com/pgrun/pgrun/roles/internal/member/handover"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -32,13 +33,16 @@ const (
 
 // workLeft is what clients will wait for once the leader stops.
 type workLeft struct {
-	writing  time.Duration // buffers
-	draining time.Duration // WAL to replay or archive
-	isBusy   bool          // in a plan: clients are writing
-	waits    []string      // the backlogs that are not small yet
+	writing  time.Duration      // buffers
+	draining time.Duration      // WAL to replay or archive
+	isBusy   bool               // in a plan: clients are writing
+	waits    []string           // the backlogs that are not small yet
+	affected collation.Affected // what the next leader will rebuild
 }
 
-func (w workLeft) extraTime() time.Duration { return max(w.writing+w.draining-usualWork, 0) }
+func (w workLeft) extraTime() time.Duration {
+	return max(w.writing+w.draining-usualWork, 0) + w.affected.Sum().RebuildTime()
+}
 
 // forecast measures the work that is left. Clients wait for the rest of the blocking backlogs, but not for the others.
 func (out *Outage) forecast(ctx context.Context, t *runner.Target, blocking, others []handover.Backlog) error {
@@ -75,11 +79,14 @@ func (out *Outage) forecast(ctx context.Context, t *runner.Target, blocking, oth
 }
 
 // DescribeWaits returns the end of a plan's line: what the step waits for while clients still write.
-func (out *Outage) DescribeWaits() string {
-	if len(out.waits) == 0 {
-		return ""
+func (out *Outage) DescribeWaits() (text string) {
+	if len(out.affected) > 0 {
+		text = "; the new leader rebuilds " + out.affected.String() + ", whose clients wait"
 	}
-	return "; it first waits for the " + strings.Join(out.waits, ", and the ") + ", and is refused unless that shrinks"
+	if len(out.waits) > 0 {
+		text += "; it first waits for the " + strings.Join(out.waits, ", and the ") + ", and is refused unless that shrinks"
+	}
+	return text
 }
 
 // Expected predicts the outage of a "switchover" or "restart" that has been prepared.
@@ -176,7 +183,7 @@ func (out *Outage) Remember(v *runner.View) modules.Module {
 	}
 	return modules.Func{Name: "record the duration of the write outage",
 		Find: func(context.Context, modules.Reader) (*modules.Change, error) {
-			if out.Longest == 0 {
+			if out.Longest == 0 || len(out.affected) > 0 {
 				return nil, nil
 			}
 			return &modules.Change{Summary: out.Longest.Round(time.Millisecond).String(), Waits: true, Apply: apply,

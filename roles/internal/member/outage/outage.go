@@ -61,6 +61,9 @@ func (out *Outage) Report(t *runner.Target, done string) {
 	if out.Successor != "" {
 		done += ", after a switchover to " + out.Successor
 	}
+	if len(out.affected) > 0 {
+		done += fmt.Sprintf(", which rebuilt %d indexes on text", out.affected.Sum().Indexes)
+	}
 	if out.IsOngoing {
 		done += "; clients still could not write"
 	}
@@ -164,7 +167,11 @@ func (out *Outage) SwitchOver(ctx context.Context, t *runner.Target,
 		return err
 	})
 	// The leader has changed even if clients cannot write afterwards, so that is the failure of another step.
-	measured := out.During(pausingModule{request, t, prefix + "leader", from})
+	paused := pausingModule{out.withRebuild(request, t, prefix, from), t, prefix + "leader", from}
+	if len(out.affected) > 0 {
+		paused.from = ""
+	}
+	measured := out.During(paused)
 	step := wrapApply(measured, func(_ context.Context, _ modules.Host, err error) error {
 		if !isDone {
 			return err
@@ -228,7 +235,7 @@ type pausingModule struct {
 	modules.Module
 	target    *runner.Target
 	leaderKey string
-	from      string // the old leader in a switchover; "" for a restart
+	from      string // the old leader in a switchover; "" if clients wait until the change ends
 }
 
 // Check calls the wrapped module's Check and makes the resulting change pause PgBouncer while it runs.

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/redact"
+	"github.com/pgrun/pgrun/internal/pg/pgcollation"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/postgres/pgserver"
@@ -201,7 +202,8 @@ func diffTags(wanted, reported map[string]any) []string {
 	names := slices.Collect(maps.Keys(wanted))
 	for name := range reported {
 		// Ignore an extra nosync tag: Patroni briefly adds it to a member that stops being synchronous.
-		if _, ok := wanted[name]; !ok && name != "nosync" {
+		isFromWatch := rest.Differing(reported).Any() && (name == pgcollation.Tag || name == "noloadbalance")
+		if _, ok := wanted[name]; !ok && name != "nosync" && !isFromWatch {
 			names = append(names, name)
 		}
 	}

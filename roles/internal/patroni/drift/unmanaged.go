@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/redact"
 	"github.com/pgrun/pgrun/internal/pg/dcsvalue"
+	"github.com/pgrun/pgrun/internal/pg/pgcollation"
 	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
@@ -60,9 +61,10 @@ func (x memberState) findUnmanaged() []unmanagedSetting {
 	return list
 }
 
-// isGenerated reports whether a setting that the inventory lacks was written by Patroni or initdb.
+// isGenerated reports whether a setting that the inventory lacks was written by Patroni, initdb or the watch.
 func (x memberState) isGenerated(file, name string) bool {
-	return slices.Contains(x.obsolete, name) || file == path.Join(x.Server.Data, "postgresql.base.conf") && slices.Contains(writtenByInitdb(), name)
+	return slices.Contains(x.obsolete, name) || file == path.Join(x.Server.Data, "postgresql.base.conf") &&
+		slices.Contains(append(writtenByInitdb(), pgcollation.ListIndexSettings()...), name)
 }
 
 // alwaysWritten returns the settings that Patroni always writes. Overriding them with ALTER SYSTEM can be harmful; for

@@ -273,6 +273,9 @@ func (g Gate) entryFindings(m rest.Member, cluster string) (findings []runner.Fi
 		return findings // skip the tag check too: a leader that is to become delayed gets the tags only after a switchover
 	}
 	for _, tag := range []string{"nofailover", "nosync", "noloadbalance"} {
+		if tag == "noloadbalance" && rest.Differing(m.Tags).Any() {
+			continue
+		}
 		if wanted := g.Tags[m.Name]; wanted != nil && rest.On(m.Tags[tag]) != rest.On(wanted[tag]) {
 			f.Code, f.Object = fault.MemberSettingDiffers, m.Name+"/"+tag
 			findings = append(findings, f.Cure(fmt.Sprintf("%s has the tag %s: %v, but the inventory specifies %v", m.Name, tag,

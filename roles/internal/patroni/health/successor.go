@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/pg/pgcollation"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -132,6 +133,14 @@ func (s Successor) whyUnfit(m rest.Member, snapshot rest.Snapshot) string {
 	return s.explainUnreachable(m.Name)
 }
 
+// Differing returns the libraries for which a replica would rebuild indexes if it took over. A standby leader does not.
+func Differing(name string, snapshot rest.Snapshot) pgcollation.Providers {
+	if snapshot.Clusters[name].Standby() {
+		return pgcollation.Providers{}
+	}
+	return rest.Differing(snapshot.Nodes[name].Tags)
+}
+
 // checkNamed checks the successor that the operator named. It refuses if that replica cannot take over or another
 // replica is a better choice. A lag is no reason: the switchover waits for it.
 func (s Successor) checkNamed(fit []rest.Member, snapshot rest.Snapshot) ([]string, error) {
@@ -187,6 +196,7 @@ func (s Successor) RestartDue(m rest.Member, snapshot rest.Snapshot) bool {
 func (s Successor) compareReplicas(a, b rest.Member, snapshot rest.Snapshot) int {
 	for _, better := range []func(rest.Member) float64{
 		func(m rest.Member) float64 { return boolScore(m.Synchronous()) },
+		func(m rest.Member) float64 { return boolScore(!Differing(m.Name, snapshot).Any()) },
 		func(m rest.Member) float64 { return boolScore(!s.RestartDue(m, snapshot)) },
 		failoverPriority,
 		func(m rest.Member) float64 { return -float64(m.Lag / (maxLag + 1)) },

@@ -86,6 +86,9 @@ func (j *job) completeNew(ctx context.Context, h modules.Host, before oldState) 
 		if err := before.undumped.restoreTo(ctx, h, j.new.Server()); err != nil {
 			return err
 		}
+		if err := j.markStale(ctx, h); err != nil {
+			return err
+		}
 		after, err := census.Take(ctx, h, j.new.Server())
 		if err != nil {
 			return err

@@ -13,7 +13,6 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/batch"
 	"github.com/pgrun/pgrun/roles/internal/census"
-	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
 	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/searchpath"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -56,6 +55,7 @@ func (j *job) tryScratch(ctx context.Context, h modules.Host, s *source, found *
 	if len(*found) == 0 {
 		failure := j.upgradeCopy(ctx, h, s)
 		if failure == nil {
+			j.announceRebuild(s, found)
 			return j.tryMaintenance(ctx, h)
 		}
 		if isStandstill(failure) { // it says nothing about the schema
@@ -151,7 +151,7 @@ func (j *job) upgradeCopy(ctx context.Context, h modules.Host, s *source) error 
 	if j.upgrade.Strict > 0 { // commits wait until a replica has unpacked the bundle
 		outage += bundleTime
 	}
-	j.upgrade.Run.predicted = outage.Round(time.Second)
+	j.upgrade.Run.predicted = (outage + s.affected.Sum().RebuildTime()).Round(time.Second)
 	return err
 }
 
@@ -199,7 +199,10 @@ func (j *job) completeCopy(ctx context.Context, h modules.Host, s *source) error
 	if err := s.undumped.restoreTo(ctx, h, j.scratchNew().Server()); err != nil {
 		return err
 	}
-	return j.compareCopy(ctx, h, s.census)
+	if err := j.compareCopy(ctx, h, s.census); err != nil {
+		return err
+	}
+	return j.compareICU(ctx, h, s)
 }
 
 // compareCopy checks that the rehearsal's upgraded copy of the schema matches the live server.
@@ -223,28 +226,6 @@ func (j *job) compareCopy(ctx context.Context, r modules.Reader, live *census.Ce
 	if len(changed) > 0 {
 		return fmt.Errorf("pg_upgrade would not preserve everything: %s. Set these again, or rehearse again if a client has "+
 			"just changed them", census.List(changed))
-	}
-	return j.compareCollations(ctx, r, j.scratchNew())
-}
-
-// compareCollations warns if the packages of the two versions are built with different versions of ICU.
-func (j *job) compareCollations(ctx context.Context, r modules.Reader, scratch postgres.Installation) error {
-	const read = `SELECT pg_catalog.json_object_agg(datname, pg_catalog.pg_database_collation_actual_version(oid))
-  FROM pg_catalog.pg_database WHERE datallowconn;
-`
-	var before, after map[string]string
-	if err := j.old.Server().Query(ctx, r, "postgres", read, nil, &before); err != nil {
-		return err
-	}
-	if err := scratch.Server().Query(ctx, r, "postgres", read, nil, &after); err != nil {
-		return err
-	}
-	for _, name := range member.SortedNames(after) {
-		if before[name] != after[name] {
-			j.advise("PostgreSQL %d sorts the database %s with a different version of its collation (%s, not %s), so "+
-				"indexes on text may miss rows: after the upgrade, run REINDEX DATABASE and ALTER DATABASE with REFRESH "+
-				"COLLATION VERSION", j.plan.To, name, after[name], before[name])
-		}
 	}
 	return nil
 }

@@ -10,9 +10,11 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/escape"
+	"github.com/pgrun/pgrun/internal/pg/pgcollation"
 	"github.com/pgrun/pgrun/internal/status/audit"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/census"
+	"github.com/pgrun/pgrun/roles/internal/collation"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/postgres/tuning"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -34,6 +36,8 @@ type source struct {
 	Mode         string
 	Settings     map[string]string // what a server needs to accept the schema and the slots
 	Bootstrap    bootstrapRole
+	changed      pgcollation.Providers // the libraries that the new version has in another release than the indexes
+	affected     collation.Affected
 	Origins      int     // number of replication origins, including those of subscriptions
 	Transaction  float64 // age of the oldest transaction, in seconds
 	Unarchived   float64 // seconds for which WAL has waited while nothing was archived

@@ -39,10 +39,16 @@ func (j *job) startNewLeader(ctx context.Context) error {
 		err = j.raiseMaxLocks(ctx)
 	}
 	if err == nil {
+		err = j.blockStale(ctx)
+	}
+	if err == nil {
 		err = j.startPrimary(ctx, j.new)
 	}
 	if err != nil {
 		return j.revertCommit(ctx, err)
+	}
+	if err := j.rebuildStale(ctx); err != nil {
+		return err
 	}
 	if j.upgrade.Strict > 0 { // the outage lasts until the replicas follow
 		return j.Ensure(ctx, j.resumePoolers())

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/pg/pgcollation"
 	"github.com/pgrun/pgrun/internal/service/etcd/etcdtest"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
@@ -48,8 +49,8 @@ type adopter struct {
 	leader string
 
 	own      census.Census
-	sorting  sorting  // of the database app
-	decoded  []string // subscriptions that write to published tables
+	sorting  pgcollation.Survey // of the database app
+	decoded  []string           // subscriptions that write to published tables
 	cronRuns bool
 	replay   standbykit.Replay
 
@@ -130,12 +131,12 @@ func (a *adopter) runPsql(c modules.Command) (string, error) {
 		return output, nil
 	}
 	switch script := string(c.Stdin); {
-	case strings.Contains(script, reindexScript):
+	case strings.Contains(script, pgcollation.BeginRebuild):
 		if a.broken == nil {
-			a.executed, a.sorting = append(a.executed, c.Argv[len(c.Argv)-3]), sorting{}
+			a.executed, a.sorting = append(a.executed, c.Argv[len(c.Argv)-3]), pgcollation.Survey{}
 		}
 		return "", a.broken
-	case strings.Contains(script, readSorting) && connectsTo(c, "app"):
+	case strings.Contains(script, "'partitioned'") && connectsTo(c, "app"):
 		return inJSON(a.sorting)
 	case strings.Contains(script, readDecoded):
 		return inJSON(a.decoded)

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/pg/pgcollation"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/internal/member"
@@ -83,7 +84,7 @@ func withSubscription(a *adopter) {
 }
 
 func withOtherOrder(a *adopter) {
-	a.sorting = sorting{Stale: []string{"de-x-icu"}, Indexes: 2, Bytes: 3e6}
+	a.sorting = pgcollation.Survey{Stale: []string{"de-x-icu"}, Indexes: 2, Bytes: 3e6}
 }
 
 func withConsent(a *adopter) { a.given["consent"] = "shop" }

@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/host/controldata"
+	"github.com/pgrun/pgrun/internal/pg/pgcollation"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/collation"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/fence"
 	"github.com/pgrun/pgrun/roles/internal/member/outage"
@@ -157,18 +159,13 @@ func (j *job) checkStandbyReady(ctx context.Context) error {
 
 // refuseCollations refuses a host whose sort order differs from the one that the indexes were built with.
 func (j *job) refuseCollations(ctx context.Context) error {
-	const read = `SELECT coalesce(pg_catalog.json_agg(datname), '[]') FROM pg_catalog.pg_database
-  WHERE datcollversion OPERATOR(pg_catalog.<>) pg_catalog.pg_database_collation_actual_version(oid);
-`
-	var names []string
-	if err := member.Server(j.View).Query(ctx, j, "postgres", read, nil, &names); err != nil {
+	affected, err := collation.SurveyServer(ctx, j, member.Server(j.View), pgcollation.Providers{})
+	if len(affected) == 0 {
 		return err
 	}
-	if len(names) == 0 {
-		return nil
-	}
 	return runner.Refusing("%s has a different version of the collation library", j.Host.Name).
-		Because("the indexes on text of these databases could give wrong results: %s", strings.Join(names, ", ")).
+		Because("the indexes on text of these databases could give wrong results: %s",
+			strings.Join(affected.ListNames(), ", ")).
 		Next("give both clusters the same release of the operating system").
 		Next("if they already run the same release, run REINDEX and ALTER DATABASE with REFRESH COLLATION VERSION on the " +
 			"source")

@@ -109,14 +109,16 @@ func TestSwitchoverIsRefused(t *testing.T) {
 		arrange func(w *world)
 		want    string
 	}{
-		"no link":           {func(w *world) { w.isCut = true }, "milan is not streaming from paris"},
-		"a member is down":  {func(w *world) { w.member("db5").hasPatroni = false }, "db5"},
-		"a fenced member":   {func(w *world) { w.member("db2").Put(fencedMark, "") }, "paris is fenced"},
-		"a lag":             {func(w *world) { w.milan.isStalled, w.paris.wal = true, 1<<30 }, "milan does not shrink"},
-		"a lost slot":       {func(w *world) { w.member("db1").slots[0].Lost = true }, "has lost its slot"},
-		"a logical slot":    {(*world).createSlot, "lose_slots: [cdc]"},
-		"unlogged rows":     {(*world).fillUnlogged, `lose_unlogged: ["app.public.carts"]`},
-		"another collation": {func(w *world) { w.member("db5").mockQuery("datcollversion", `["app"]`) }, "collation library"},
+		"no link":          {func(w *world) { w.isCut = true }, "milan is not streaming from paris"},
+		"a member is down": {func(w *world) { w.member("db5").hasPatroni = false }, "db5"},
+		"a fenced member":  {func(w *world) { w.member("db2").Put(fencedMark, "") }, "paris is fenced"},
+		"a lag":            {func(w *world) { w.milan.isStalled, w.paris.wal = true, 1<<30 }, "milan does not shrink"},
+		"a lost slot":      {func(w *world) { w.member("db1").slots[0].Lost = true }, "has lost its slot"},
+		"a logical slot":   {(*world).createSlot, "lose_slots: [cdc]"},
+		"unlogged rows":    {(*world).fillUnlogged, `lose_unlogged: ["app.public.carts"]`},
+		"another collation": {func(w *world) {
+			w.member("db5").mockQuery("'partitioned'", `{"indexes": 1}`)
+		}, "collation library"},
 		"a replica lacks a file": {func(w *world) {
 			w.createDictionary()
 			w.member("db4").Put(stopWords, "")

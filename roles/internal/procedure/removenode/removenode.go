@@ -179,7 +179,7 @@ func (r Removal) runYield(ctx context.Context, t *runner.Target, out *outage.Out
 	departing, newLeader := r.observeCluster(ctx, t.Observer).Departing, ""
 	shown := naming.Shown(departing)
 	candidates, err := out.PrepareSwitchover(ctx, t, outage.Handover{Leader: departing, Gate: r.removeGate,
-		Choose: func(ctx context.Context) ([]string, error) { return r.chooseSuccessor(ctx, t) }})
+		Choose: func(ctx context.Context) ([]string, error) { return r.chooseSuccessor(ctx, t, out) }})
 	if err != nil {
 		return err
 	}
@@ -206,7 +206,7 @@ func (r Removal) runYield(ctx context.Context, t *runner.Target, out *outage.Out
 }
 
 // chooseSuccessor returns no candidates if the departing host is no longer the leader.
-func (r Removal) chooseSuccessor(ctx context.Context, t *runner.Target) ([]string, error) {
+func (r Removal) chooseSuccessor(ctx context.Context, t *runner.Target, out *outage.Outage) ([]string, error) {
 	unfit, err := outage.ListUnfit(ctx, t.Observer)
 	if err != nil {
 		return nil, err
@@ -219,7 +219,7 @@ func (r Removal) chooseSuccessor(ctx context.Context, t *runner.Target) ([]strin
 		return nil, err
 	}
 	choice := health.Successor{Unfit: unfit}
-	candidates, _, err := outage.ChooseSuccessor(ctx, t, choice, d.Snapshot.Clusters[t.Host.Name], d.Snapshot)
+	candidates, _, err := out.ChooseSuccessor(ctx, t, choice, d.Snapshot.Clusters[t.Host.Name], d.Snapshot)
 	return candidates, err
 }
 

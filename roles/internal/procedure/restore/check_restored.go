@@ -99,6 +99,7 @@ func (j *job) checkRestoredData(ctx context.Context, h modules.Host) (restored *
 	if err := j.warnOfUnlogged(ctx, h, restored); err != nil {
 		return nil, nil, err
 	}
+	j.warnOfStale(ctx, h)
 	dropped, err := j.findHalfDropped(ctx, h, restored)
 	return restored, append(faults, dropped...), err
 }

@@ -162,6 +162,9 @@ func (j *job) finalizeData(ctx context.Context, h modules.Host, data string) err
 		if err := j.recordRestored(ctx, h); err != nil {
 			return err
 		}
+		if err := j.rebuildStale(ctx, h); err != nil {
+			return err
+		}
 	}
 	if err := j.syncPatroniPasswords(ctx, h, data); err != nil {
 		return err

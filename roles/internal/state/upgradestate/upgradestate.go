@@ -133,9 +133,11 @@ type Plan struct {
 	Converted string `json:"converted,omitempty"`
 	Parts     int    `json:"parts,omitempty"` // number of bundle parts; with 0, the replicas are reinitialized
 	// Changed is a table file that was modified after the shutdown checkpoint. If it is set, no replica links its files.
-	Changed  string `json:"changed,omitempty"`
-	Analyzed bool   `json:"analyzed,omitempty"`
-	Failure  string `json:"failure,omitempty"` // the reason for the rollback
+	Changed string `json:"changed,omitempty"`
+	// Reindex lists the databases with indexes that were built under another collation.
+	Reindex  []string `json:"reindex,omitempty"`
+	Analyzed bool     `json:"analyzed,omitempty"`
+	Failure  string   `json:"failure,omitempty"` // the reason for the rollback
 
 	journal *runner.Journal // as this host has last read or written it
 }

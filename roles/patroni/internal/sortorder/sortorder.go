@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/host/release"
+	"github.com/pgrun/pgrun/internal/pg/pgcollation"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
@@ -27,7 +28,7 @@ const maxRecordAge = time.Hour
 
 // record lists the libraries that the databases depend on.
 type record struct {
-	collation.Libraries
+	pgcollation.Libraries
 	Taken time.Time `json:"taken"`
 
 	Format release.Format `json:"format"`
@@ -45,7 +46,7 @@ func readRecord(ctx context.Context, o *runner.Observer) (r record, err error) {
 	return r, err
 }
 
-func readLibraries(ctx context.Context, o *runner.Observer) (collation.Libraries, error) {
+func readLibraries(ctx context.Context, o *runner.Observer) (pgcollation.Libraries, error) {
 	return collation.ReadLibraries(ctx, o, fmt.Sprint("postgresql-", member.Major(o.View)))
 }
 
@@ -157,7 +158,7 @@ func RefuseNewMember(ctx context.Context, t *runner.Target) error {
 		r, err = readRecord(ctx, t.Observer)
 		return err
 	})
-	if r.Libraries == (collation.Libraries{}) {
+	if r.Libraries == (pgcollation.Libraries{}) {
 		return err
 	}
 	own, err := readLibraries(ctx, t.Observer)

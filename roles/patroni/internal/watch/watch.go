@@ -34,6 +34,8 @@ StartLimitIntervalSec=0
 [Service]
 User=postgres
 ExecStart=` + program.Line(failover.Watch(), limits.Silence.String(), limits.Crash.String()) + `
+ExecStopPost=-+` + program.Line(failover.Retag(), "${EXIT_STATUS}") + `
+SuccessExitStatus=` + failover.RetagExitCodes + `
 Restart=always
 RestartSec=500ms
 NoNewPrivileges=yes
