@@ -8,7 +8,8 @@ func All() []Dashboard {
 
 func overviewDashboard() Dashboard {
 	return Dashboard{"clusters", "Clusters", []Panel{
-		{Title: "Leader", Expression: `max by (cluster, instance) ({__name__=~"patroni_(primary|master)", @}) == 1`, Legend: "{{cluster}}: {{instance}}", Table: true},
+		{Title: "Leader", Expression: `max by (cluster, instance) ({__name__=~"patroni_(primary|master)", @}) == 1`,
+			Legend: "{{cluster}}: {{instance}}", Table: true, IsNameOnly: true},
 		{Title: "Alerts", Expression: `count by (cluster) (ALERTS{alertstate="firing", cluster=~"$cluster"}) or 0 * count by (cluster) (up{cluster=~"$cluster"})`, Legend: "{{cluster}}", Table: true},
 		{Title: "Members that serve", Expression: `sum by (cluster) (pg_up{@})`, Legend: "{{cluster}}"},
 		{Title: "Transactions per second", Expression: `sum by (cluster) (rate(pg_database_commits{@}[$__rate_interval]))`, Legend: "{{cluster}}"},
@@ -33,13 +34,18 @@ func clusterDashboard() Dashboard {
 }
 
 func serverDashboard() Dashboard {
+	const (
+		hits  = `sum by (instance) (rate(pg_database_blocks_hit{@}[$__rate_interval]))`
+		reads = `sum by (instance) (rate(pg_database_blocks_read{@}[$__rate_interval]))`
+	)
 	return Dashboard{"postgresql", "PostgreSQL", []Panel{
 		{Title: "Transactions per second", Expression: `sum by (instance) (rate(pg_database_commits{@}[$__rate_interval]))`},
 		{Title: "Rollbacks per second", Expression: `sum by (instance) (rate(pg_database_rollbacks{@}[$__rate_interval]))`},
 		{Title: "Connections", Expression: `sum by (instance, state) (pg_connections_count{@})`, Legend: "{{state}} on {{instance}}"},
 		{Title: "Connections taken", Expression: `sum by (instance) (pg_connections_count{@}) / max by (instance) (pg_server_max_connections{@})`, Unit: "percentunit"},
 		{Title: "Rows written per second", Expression: `sum by (instance) (rate(pg_database_rows_written{@}[$__rate_interval]))`},
-		{Title: "Pages found in shared buffers", Expression: `sum by (instance) (pg_database_blocks_hit{@}) / sum by (instance) (pg_database_blocks_hit{@} + pg_database_blocks_read{@})`, Unit: "percentunit"},
+		{Title: "Pages found in shared buffers", Expression: hits + " / (" + hits + " + " + reads + ")",
+			Unit: "percentunit"},
 		{Title: "Oldest transaction", Expression: `pg_transactions_oldest_seconds{@}`, Unit: "s"},
 		{Title: "Sessions that wait for a lock", Expression: `sum by (instance) (pg_locks_waiting{@})`},
 		{Title: "Checkpoints per hour", Expression: `3600 * (rate(pg_checkpoints_timed{@}[1h]) + rate(pg_checkpoints_requested{@}[1h]))`},
@@ -57,9 +63,16 @@ func statementsDashboard() Dashboard {
 	return Dashboard{"statements", "Statements", []Panel{
 		{Title: "Time spent per second", Expression: `topk(10, sum by (datname, rolname, queryid) (rate(pg_statements_seconds{@}[$__rate_interval])))`, Unit: "s", Legend: legend},
 		{Title: "Calls per second", Expression: `topk(10, sum by (datname, rolname, queryid) (rate(pg_statements_calls{@}[$__rate_interval])))`, Legend: legend},
-		{Title: "Mean time of a call", Expression: `topk(10, sum by (datname, rolname, queryid) (pg_statements_seconds{@}) / sum by (datname, rolname, queryid) (pg_statements_calls{@}))`, Unit: "s", Legend: legend},
-		{Title: "Rows per call", Expression: `topk(10, sum by (datname, rolname, queryid) (pg_statements_rows{@}) / sum by (datname, rolname, queryid) (pg_statements_calls{@}))`, Legend: legend},
+		{Title: "Mean time of a call", Expression: dividePerCall("pg_statements_seconds"), Unit: "s", Legend: legend},
+		{Title: "Rows per call", Expression: dividePerCall("pg_statements_rows"), Legend: legend},
 	}}
+}
+
+// dividePerCall divides rates, since the quotient of two counters is the mean since the server started.
+func dividePerCall(counter string) string {
+	const sum = "sum by (datname, rolname, queryid) "
+	return "topk(10, " + sum + "(rate(" + counter + "{@}[$__rate_interval])) / " +
+		sum + "(rate(pg_statements_calls{@}[$__rate_interval])))"
 }
 
 func backupsDashboard() Dashboard {

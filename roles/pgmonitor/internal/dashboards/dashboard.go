@@ -26,6 +26,7 @@ type Panel struct {
 	Unit       string // as Grafana names it: bytes, s, percentunit; "" for a plain number
 	Legend     string // a template with labels; "" for the host name
 	Table      bool   // show the current values instead of a graph
+	IsNameOnly bool   // of a table: the legend is the answer, and the value says nothing
 }
 
 type object map[string]any
@@ -72,18 +73,22 @@ func templateVariable(name, query string) object {
 func dataSource() object { return object{"type": "prometheus", "uid": "pgrun"} }
 
 func (p Panel) toObject(i int) object {
-	kind, legend := "timeseries", p.Legend
-	if p.Table {
-		kind = "stat"
-	}
-	legend = cmp.Or(legend, "{{instance}}")
-	return object{
-		"id": i + 1, "title": p.Title, "type": kind, "datasource": dataSource(),
+	legend := cmp.Or(p.Legend, "{{instance}}")
+	panel := object{
+		"id": i + 1, "title": p.Title, "type": "timeseries", "datasource": dataSource(),
 		"gridPos":     object{"x": i % 2 * width, "y": i / 2 * height, "w": width, "h": height},
 		"fieldConfig": object{"defaults": object{"unit": p.Unit}, "overrides": []object{}},
 		"targets": []object{{"refId": "A", "datasource": dataSource(), "expr": strings.ReplaceAll(p.Expression, "@",
 			selectedLabels), "legendFormat": legend, "instant": p.Table}},
 	}
+	if p.Table {
+		mode := "value_and_name" // by default, Grafana shows no name for a single series
+		if p.IsNameOnly {
+			mode = "name"
+		}
+		panel["type"], panel["options"] = "stat", object{"textMode": mode}
+	}
+	return panel
 }
 
 const (
