@@ -38,8 +38,9 @@ var freeKeys = map[string]string{
 		"require_backups",
 	"haproxy": "statistics_port statistics_user statistics_password metrics_networks max_lag connect_timeout version",
 	"imds":    "root_only user_role endpoint", "keepalived": "priority",
-	"logging":   "forward ca_certificate queue_max_mb",
-	"os":        "hosts_file hostname sysctl transparent_huge_pages open_files restart_guard time_servers reboot_timeout",
+	"logging": "forward ca_certificate queue_max_mb",
+	"os": `hosts_file hostname sysctl transparent_huge_pages open_files restart_guard time_servers reboot_timeout ssh_keys
+		ssh_user`,
 	"pacemaker": "secret fencing.options fencing.secrets i_accept_split_brain",
 	"patroni": `superuser_password replication_password rewind_password restapi_password rto ttl loop_wait retry_timeout
 		copy_max_rate_mb watchdog_device longest_transaction slots.<name>.type slots.<name>.database slots.<name>.plugin

@@ -48,12 +48,19 @@ type Role struct {
 	// How long reboot.yml and system-upgrade.yml wait for a host to shut down, boot and accept a login. After that the run
 	// stops, and the host loses the maintenance lock. The default allows for the self-test of a large server.
 	RebootTimeout time.Duration `yaml:"reboot_timeout"`
+	// Public keys that may log in as ssh_user, as lines of authorized_keys. pgrun marks them in that file, also those that
+	// were there before, and removes a marked key that is no longer listed. Other keys stay. The list cannot be empty, and
+	// without it pgrun leaves the file alone.
+	SSHKeys []string `yaml:"ssh_keys"`
+	// The existing local user who gets ssh_keys. The default is the user of Debian's cloud images. If you change it, the
+	// former user keeps the keys.
+	SSHUser string `yaml:"ssh_user"`
 }
 
 // New returns the role with its default settings.
 func New() runner.Role {
 	return &Role{HostsFile: true, TransparentHugePages: "never", OpenFiles: 65536, RestartGuard: true,
-		RebootTimeout: 15 * time.Minute}
+		RebootTimeout: 15 * time.Minute, SSHUser: "admin"}
 }
 
 // BaseRole makes the built-in playbooks run the role even if the inventory does not configure it.
@@ -71,11 +78,13 @@ func (r *Role) Validate(v *runner.View) {
 	r.validateSysctl(v)
 	r.validateClock(v)
 	r.validateRebootTimeout(v)
+	r.validateSSHKeys(v)
 }
 
 // Apply sets the host up.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	for _, part := range []func(context.Context, *runner.Target) error{
+		r.applySSHKeys, // first, so that no other failure keeps a removed key working
 		r.applyNames, r.applyKernel, r.applyHugePages, r.applyLimits, r.applyCoreLimit, r.applyUnitLimits,
 		r.applyGuard, r.applyClock,
 	} {

@@ -21,6 +21,7 @@ var (
 	keyFirst  = regexp.MustCompile(`^\s*(?:- +)*["']?[\w.-]+["']?\s*:(?:\s|$)`)
 	origin    = regexp.MustCompile(`^!(?:env|file|command|vault|ssm|secretsmanager)\b`)
 	inStore   = regexp.MustCompile(`!(?:ssm|secretsmanager) +["']?[\w/+=.@:#-]+`)
+	publicKey = regexp.MustCompile(`\b(?:ssh|ecdsa|sk)-[\w@.-]+ AAAA[\w+/]+=*`)
 	quoted    = regexp.MustCompile(`^(?:"(?:\\.|[^"\\])*"|'(?:''|[^'])*')(?:\s*(?:[,}\]]|$)|\s+#)`)
 )
 
@@ -73,6 +74,8 @@ func secretsAt(line string, columns []int) []int {
 	line = inStore.ReplaceAllStringFunc(line, func(name string) string {
 		return "!ssm" + strings.Repeat(" ", len(name)-len("!ssm"))
 	})
+	// The base64 of an SSH key may spell "pwd" before its padding.
+	line = publicKey.ReplaceAllStringFunc(line, func(key string) string { return strings.Repeat("x", len(key)) })
 	for _, at := range keyBefore.FindAllStringSubmatchIndex(line, -1) {
 		if at[1] < len(line) && SoundsSecret(line[at[2]:at[3]]) && !origin.MatchString(line[at[1]:]) {
 			begins = append(begins, at[1])

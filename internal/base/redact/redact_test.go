@@ -14,3 +14,12 @@ func TestTheNameOfAStoredSecretIsNoSecret(t *testing.T) {
 		}
 	}
 }
+
+func TestAPublicSSHKeyRevealsNothing(t *testing.T) {
+	const key = "ssh-rsa AAAAB3NzaC1yc2E+xPwDq8= alice@example.com"
+	for text, want := range map[string]int{"  - " + key: 0, "ssh_keys: [" + key + "]": 0, "password: " + key: 1} {
+		if got := Revealing([]byte(text)); got != want {
+			t.Errorf("%s: line %d", text, got)
+		}
+	}
+}
