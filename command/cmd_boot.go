@@ -30,7 +30,7 @@ const (
 const bootHelp = `The systemd units from pgrun user-data run this as root. "boot" waits until EC2
 lists the expected instances, and runs site.yml --local. "converge" runs the
 playbook again if the instances or the inventory have changed, the last run
-failed, or an hour has passed.
+failed, or an hour has passed. It also logs the faults of status --local.
 
       --updates URL        s3://BUCKET/KEY of a newer inventory
       --root DIR           find /etc/pgrun, /run and /var/log below DIR`
@@ -125,15 +125,21 @@ func switchToTimer() error {
 func convergeInstance(c *cli.Context, i *instance) error {
 	// If the update from S3 fails, go on with the current inventory: a new instance may be waiting for this run.
 	i.stale = i.fetchUpdate(c.Context, func(a *archive.Archive) error { return i.validateArchive(c.Context, a) })
-	snap, err := i.takeSnapshot(c.Context)
+	snap, loadErr := i.takeSnapshot(c.Context)
+	var err error
 	switch {
-	case err != nil:
+	case loadErr != nil:
+		err = loadErr
 	case snap.missing != "":
 		err = errors.New("nothing is changed while " + snap.missing)
 	case i.isRunDue(snap):
 		err = i.runFromTimer(c.Context, snap)
 	case i.stale == nil:
 		err = errNothingDue
+	}
+	// This follows the run, which may repair a fault. After a signal, the process must exit soon.
+	if !errors.Is(err, exitCode(report.ExitInterrupted)) {
+		i.logHealth(c.Context, snap, loadErr)
 	}
 	return errors.Join(i.stale, err)
 }

@@ -30,6 +30,7 @@ type booted struct {
 	root    string
 	ec2     *awstest.EC2
 	updates atomic.Pointer[[]byte]
+	health  []runner.Event // in the log
 }
 
 func taggedInstance(n int, name string) awstest.Instance {
@@ -79,8 +80,8 @@ func newBooted(t *testing.T) *booted {
 	return b
 }
 
-// runConverge runs the timer's command, and returns the last line of the log. The program has no role that could
-// change this machine.
+// runConverge runs the timer's command, and returns the last line of the log but for those on health. The program has
+// no role that could change this machine.
 func (b *booted) runConverge(t *testing.T) (code int, last runner.Event) {
 	t.Helper()
 	out, err := os.Create(filepath.Join(b.root, "out"))
@@ -90,8 +91,14 @@ func (b *booted) runConverge(t *testing.T) (code int, last runner.Event) {
 	code = p.main([]string{"pgrun", "converge", "--root", b.root, "--updates", "s3://files/all"})
 	log, err := os.ReadFile(filepath.Join(b.root, "var/log/pgrun.json"))
 	noError(t, err)
+	b.health = nil
 	for line := range strings.Lines(string(log)) {
-		noError(t, json.Unmarshal([]byte(line), &last))
+		var e runner.Event
+		if noError(t, json.Unmarshal([]byte(line), &e)); e.Event == platform.EventHealth {
+			b.health = append(b.health, e)
+		} else {
+			last = e
+		}
 	}
 	return code, last
 }

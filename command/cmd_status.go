@@ -132,11 +132,7 @@ func (p *program) withStatusPlan(c *cli.Context, actions []string, use func(*cli
 		return err
 	}
 	defer transport.Dialer.Close()
-	book := &playbooks.Playbook{Path: "status"}
-	for _, action := range actions {
-		book.Plays = append(book.Plays,
-			playbooks.Play{Name: "status", Hosts: "all", BuiltIn: true, Roles: []playbooks.RoleEntry{{Action: action}}})
-	}
+	book := newStatusPlaybook(actions...)
 	run.options = control.Options{
 		Self: p.self, Registry: p.registry, Problems: problems, Inventory: inv, Transport: transport, Playbook: book,
 		Limit: c.String("limit"), Check: true, Shows: true, Patience: control.PatiencePushed,
@@ -152,6 +148,15 @@ func (p *program) withStatusPlan(c *cli.Context, actions []string, use func(*cli
 		return err
 	}
 	return use(c, run)
+}
+
+func newStatusPlaybook(actions ...string) *playbooks.Playbook {
+	book := &playbooks.Playbook{Path: "status"}
+	for _, action := range actions {
+		book.Plays = append(book.Plays,
+			playbooks.Play{Name: "status", Hosts: "all", BuiltIn: true, Roles: []playbooks.RoleEntry{{Action: action}}})
+	}
+	return book
 }
 
 func (p *program) showStatus(c *cli.Context, run statusRun) error {

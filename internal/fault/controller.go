@@ -5,6 +5,7 @@ const (
 	HostDown             Code = "host-down"
 	HostHung             Code = "host-hung"
 	SSHFailed            Code = "ssh-failed"
+	InstanceStopped      Code = "instance-stopped"
 	PacketLoss           Code = "packet-loss"
 	NetworkPartition     Code = "network-partition"
 	PortUnreachable      Code = "port-unreachable"

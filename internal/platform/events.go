@@ -9,3 +9,7 @@ const (
 	EventBoot     = "boot"
 	EventConverge = "converge"
 )
+
+// EventHealth is what the timer of such an instance logs of `pgrun status --local`: one event with ok, or one for each
+// fault. The alarms of examples/aws match it.
+const EventHealth = "health"

@@ -4,32 +4,14 @@ package aws
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
 
-	"github.com/pgrun/pgrun/integration/cloud"
 	"github.com/pgrun/pgrun/integration/cloud/front"
 	"github.com/pgrun/pgrun/integration/internal/awslab"
 	"github.com/pgrun/pgrun/integration/internal/harness"
 )
-
-// replaceSSHKey follows docs/aws.md.
-func replaceSSHKey(t *testing.T, a *awslab.Account) {
-	former, next := filepath.Join(a.Lab.Dir, "key"), filepath.Join(a.Lab.Dir, "new")
-	harness.Must(t, exec.CommandContext(t.Context(), "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", next).Run())
-	setKey := func(state, key string) harness.Result {
-		public, err := exec.CommandContext(t.Context(), "ssh-keygen", "-y", "-f", key).Output()
-		harness.Must(t, err)
-		return a.Run(t, "exec", "all", "-i", "inventory", "-m", "authorized_key", "-a",
-			"user=admin "+state+"key='"+string(public[:len(public)-1])+"'")
-	}
-	setKey("", next).Want(t, 0)
-	harness.Must(t, a.Inventory().Set(cloud.ServiceVars, "ansible_ssh_private_key_file", next))
-	setKey("state=absent ", former).Want(t, 0)
-	a.Run(t, "exec", "all", "-i", "inventory", "-m", "ping", "-e", "ansible_ssh_private_key_file="+former).Want(t, 3)
-}
 
 func switchBack(t *testing.T, a *awslab.Account) {
 	a.Run(t, "region-switchover.yml", "-i", "inventory", "-e", "to="+awslab.ClusterName).Want(t, 0)

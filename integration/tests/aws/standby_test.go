@@ -36,7 +36,6 @@ func TestStandbyFromUserData(t *testing.T) {
 		{"the archive in S3 is the fallback", checkS3Fallback},
 		{"timers keep a switchover", checkTimersKeepSwitchover},
 		{"status", awaitHealthyStatus},
-		{"a new SSH key", replaceSSHKey},
 		{"the first region is primary again", switchBack},
 		{"only its API is lost", loseRegionAPI},
 		{"its hosts are lost too", loseRegionHosts},

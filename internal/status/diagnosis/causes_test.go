@@ -20,7 +20,7 @@ var standalone = codes(fault.Other, fault.FailoverImpossible, fault.UnattendedRu
 	fault.StandbySlotLost, fault.PoolerProcessMissing, fault.ImportSlotNearLimit,
 	fault.RestoreTestUnfinished, fault.RestoreLeftover, fault.PasswordExpiring, fault.CollationMismatch,
 	fault.ConfigurationDrift, fault.RecoveryConflicts, fault.ImportRollbackFailing, fault.ImportCopyDiffers,
-	fault.ImportCopyStalled, fault.ImportSourceWritten)
+	fault.ImportCopyStalled, fault.ImportSourceWritten, fault.InstanceStopped)
 
 func TestEveryCodeHasItsPlace(t *testing.T) {
 	var placed group
