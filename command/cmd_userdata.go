@@ -36,8 +36,8 @@ EC2, or with --updates, a timer keeps them up to date. AWS is not contacted.
       --updates URL        s3://BUCKET/KEY, where instances look for a newer
                            inventory
       --archive FILE       also write the inventory to this file, for you to
-                           upload to the --updates URL, and its checksums to
-                           FILE.json`
+                           upload to the --updates URL, and its checksums,
+                           ports and bucket to FILE.json`
 
 //go:embed user-data.tmpl
 var userDataText string
@@ -107,7 +107,7 @@ func (p *program) writeUserData(data userData, inv inventoryBundle, archivePath 
 		return err
 	}
 	if archivePath != "" {
-		if err := writeArchive(inv.Archive, whole, archivePath); err != nil {
+		if err := writeArchive(inv, whole, archivePath); err != nil {
 			return usagef("--archive: %v", err)
 		}
 	}
@@ -155,14 +155,14 @@ func readPreviousArchive(path string) (*archive.Archive, error) {
 	return previous, nil
 }
 
-func writeArchive(a *archive.Archive, packed []byte, path string) error {
+func writeArchive(inv inventoryBundle, packed []byte, path string) error {
 	if err := os.WriteFile(path, packed, 0o644); err != nil {
 		return err
 	}
 	if info, _ := os.Stat(path); info == nil || !info.Mode().IsRegular() { // such as /dev/null
 		return nil
 	}
-	sums, err := a.EncodeChecksums(packed, filepath.Dir(path))
+	sums, err := inv.EncodeChecksums(packed, filepath.Dir(path), inv.needs)
 	if err != nil {
 		return err
 	}

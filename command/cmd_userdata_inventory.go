@@ -14,6 +14,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/command/internal/archive"
+	"github.com/pgrun/pgrun/command/internal/infra"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/ansible/vault"
 	"github.com/pgrun/pgrun/internal/base/inputfile"
@@ -28,6 +29,7 @@ type inventoryBundle struct {
 	*archive.Archive
 	single  []byte // the inventory's text, if it is a single file
 	dynamic bool
+	needs   *infra.Needs // nil unless it is dynamic
 }
 
 // bundleInventory returns the inventory with all its files. It fails if they contain a password, because every process
@@ -56,10 +58,10 @@ func (p *program) bundleInventory(c *cli.Context) (inventoryBundle, error) {
 	if inv.Dynamic() {
 		p.warnInvalidValues(c.Context, inv)
 	}
-	return p.collectFiles(inv, c.IsSet("updates"))
+	return p.collectFiles(c.Context, inv, c.IsSet("updates"))
 }
 
-func (p *program) collectFiles(inv *inventory.Inventory, updated bool) (inventoryBundle, error) {
+func (p *program) collectFiles(ctx context.Context, inv *inventory.Inventory, updated bool) (inventoryBundle, error) {
 	read := inv.Files.Opened()
 	certificates, needed := inv.Files.Included()
 	all, err := archive.Collect(inv.Paths, slices.Concat(read, certificates), ".")
@@ -67,6 +69,9 @@ func (p *program) collectFiles(inv *inventory.Inventory, updated bool) (inventor
 		return inventoryBundle{}, err
 	}
 	result := inventoryBundle{Archive: all, dynamic: inv.Dynamic()}
+	if result.dynamic {
+		result.needs = infra.Derive(ctx, inv, unlistedOptions(inv.Paths), p.registry)
+	}
 	if !result.dynamic && !updated && len(read) == 1 && slices.Equal(read, inv.Paths) {
 		needed = inv.Files.Named("!file")
 		if result.single, err = os.ReadFile(filepath.Clean(read[0])); err != nil {

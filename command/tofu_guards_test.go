@@ -6,81 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/hashicorp/hcl/v2/hclsyntax"
-	"github.com/zclconf/go-cty/cty"
 )
-
-// tofuAccount is what an apply has left in AWS and in the state.
-type tofuAccount struct {
-	types    map[string]string // of instances and subnets, by region and the tag Name
-	identity cty.Value
-}
-
-func eachScope(key, value cty.Value) map[string]cty.Value {
-	return map[string]cty.Value{"each": cty.ObjectVal(map[string]cty.Value{"key": key, "value": value})}
-}
-
-func (m *tofuModule) findBlock(name string) *hclsyntax.Block {
-	return m.blocks[slices.IndexFunc(m.blocks, func(b *hclsyntax.Block) bool {
-		return strings.Join(b.Labels, ".") == name
-	})]
-}
-
-// locate returns the region and the tag Name of a resource, or those that a data source looks for.
-func (m *tofuModule) locate(b *hclsyntax.Block, tags string, scope map[string]cty.Value) string {
-	return m.eval(b.Body.Attributes["region"].Expr, scope).AsString() + " " +
-		m.eval(b.Body.Attributes[tags].Expr, scope).GetAttr("Name").AsString()
-}
-
-func (m *tofuModule) apply() *tofuAccount {
-	input := m.findBlock("terraform_data.identity").Body.Attributes["input"]
-	a := &tofuAccount{types: map[string]string{}, identity: m.eval(input.Expr, nil)}
-	for _, b := range []*hclsyntax.Block{m.findBlock("aws_instance.member"), m.findBlock("aws_subnet.private")} {
-		for key, value := range m.eval(b.Body.Attributes["for_each"].Expr, nil).Elements() {
-			kind, scope := "subnet", eachScope(key, value)
-			if given := b.Body.Attributes["instance_type"]; given != nil {
-				kind = m.eval(given.Expr, scope).AsString()
-			}
-			a.types[m.locate(b, "tags", scope)] = kind
-		}
-	}
-	return a
-}
-
-// askAccount answers for the data sources and the state that the guards read.
-func (m *tofuModule) askAccount(b *hclsyntax.Block, scope map[string]cty.Value) cty.Value {
-	listOf := func(attribute, item string) cty.Value {
-		list := cty.ListValEmpty(cty.String)
-		if item != "" {
-			list = cty.ListVal([]cty.Value{cty.StringVal(item)})
-		}
-		return cty.ObjectVal(map[string]cty.Value{attribute: list})
-	}
-	switch kind := b.Labels[0]; {
-	case m.account == nil:
-	case b.Labels[1] == "identity":
-		return cty.ObjectVal(map[string]cty.Value{"output": m.account.identity})
-	case kind == "aws_subnets":
-		return listOf("ids", m.account.types[m.locate(b, "tags", scope)])
-	case kind == "aws_instances":
-		found := m.account.types[m.locate(b, "instance_tags", scope)]
-		for _, filter := range b.Body.Blocks {
-			has := map[string]string{"instance-type": found, "architecture": "x86_64"}
-			name, values := filter.Body.Attributes["name"].Expr, filter.Body.Attributes["values"].Expr
-			if m.eval(values, scope).AsValueSlice()[0].AsString() != has[m.eval(name, scope).AsString()] {
-				found = ""
-			}
-		}
-		return listOf("ids", found)
-	case kind == "aws_ec2_instance_type":
-		if strings.Contains(m.eval(b.Body.Attributes["instance_type"].Expr, scope).AsString(), "g.") {
-			return listOf("supported_architectures", "arm64")
-		}
-		return listOf("supported_architectures", "x86_64")
-	}
-	return cty.DynamicVal
-}
 
 type tofuEdit func(t *testing.T, dir string)
 
@@ -89,7 +15,7 @@ func replacing(name, old, with string) tofuEdit {
 }
 
 func settingVariable(line string) tofuEdit {
-	return replacing("cluster.auto.tfvars", "\nssh_keys", "\n"+line+"\n\nssh_keys")
+	return replacing("cluster.auto.tfvars", "\nbucket_region", "\n"+line+"\n\nbucket_region")
 }
 
 func writing(name, text string) tofuEdit {
@@ -128,10 +54,10 @@ func TestOpenTofuRefusesAHarmfulPlan(t *testing.T) {
 		"no change":                  {edits{packInventory}, ""},
 		"the variables of 0.6.0":     {edits{formerVariables}, ""},
 		"a zone without an instance": {edits{leaveZone}, ""},
-		"a new zone":                 {edits{replacing(vars, "db3 = { zone = 2", "db4 = { zone = 3")}, ""},
+		"a zone that does not exist": {edits{replacing(vars, "db3 = { zone = 2", "db4 = { zone = 3")}, "has no zone 3"},
 		"a dropped zone":             {edits{formerVariables, leaveZone}, "subnets of zone 2 of eu-west-1,"},
 		"one larger instance":        {edits{replacing(vars, "db2 = {", `db2 = { type = "m7i.xlarge",`)}, ""},
-		"all are larger":             {edits{enlarge}, "stop db1, db2, db3 at the same time"},
+		"all are larger":             {edits{enlarge}, "db1, db2, db3 of the group postgres at the same time"},
 		"and that is wanted":         {edits{enlarge, atOnce}, ""},
 		"a type for arm64":           {edits{graviton, atOnce}, "db3 (m7g.large) cannot run an image for amd64"},
 		"another architecture": {edits{
@@ -151,27 +77,80 @@ func TestOpenTofuRefusesAHarmfulPlan(t *testing.T) {
 		"a file that is unread": {edits{writing("inventory/README.md", "x"), packInventory}, ""},
 		"old user data":         {edits{edit, packingAllBut("user-data.yml")}, "not written together"},
 		"an old archive":        {edits{edit, packingAllBut("inventory.tar.gz")}, "not written together"},
-		"packed by 0.6.0":       {edits{removing("inventory.tar.gz.json")}, "pgrun 0.7.0 or later"},
+		"packed by 0.6.0":       {edits{removing("inventory.tar.gz.json")}, "pgrun 0.8.0 or later"},
+		"packed by 0.7.0":       {edits{replacing("inventory.tar.gz.json", "needs", "other")}, "does not list"},
 		"another binary":        {edits{writing("pgrun-linux-amd64", "older")}, "would not boot"},
 	} {
-		t.Run(name, func(t *testing.T) {
-			dir, _ := awsDir(t, "eu-west-1")
-			account := openTofu(t, dir).apply()
-			for _, edit := range c.edits {
-				edit(t, dir)
-			}
-			m := openTofu(t, dir)
-			m.account = account
-			m.plan()
-			if got := strings.Join(m.unmet, "\n"); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
-				t.Errorf("want %q, got:\n%s", c.want, got)
-			}
-			for _, place := range []string{"eu-west-1/0", "eu-west-1/1", "eu-west-1/2"} {
-				if c.want == "" && !m.value("aws_subnet.private").Type().HasAttribute(place) {
-					t.Errorf("the subnet %s is gone", place)
-				}
-			}
-		})
+		t.Run(name, func(t *testing.T) { checkPlan(t, c.edits, c.want) })
+	}
+}
+
+// checkPlan applies the code of one region, edits it, and expects a refusal with want, or none.
+func checkPlan(t *testing.T, edits []tofuEdit, want string) {
+	t.Helper()
+	dir, _ := awsDir(t, "eu-west-1")
+	account := openTofu(t, dir).apply()
+	for _, edit := range edits {
+		edit(t, dir)
+	}
+	m := planIn(t, dir, account)
+	if got := strings.Join(m.unmet, "\n"); !strings.Contains(got, want) || (got == "") != (want == "") {
+		t.Errorf("want %q, got:\n%s", want, got)
+	}
+	for _, place := range []string{"eu-west-1/0", "eu-west-1/1", "eu-west-1/2"} {
+		if want == "" && !m.value("aws_subnet.private").Type().HasAttribute(place) {
+			t.Errorf("the subnet %s is gone", place)
+		}
+	}
+}
+
+func TestNoPlanTakesTwoHostsOfAGroup(t *testing.T) {
+	const vars, both = "cluster.auto.tfvars", "lb1, lb2 of the group balancers"
+	var (
+		rename1, rename2 = replacing(vars, "lb1", "lb3"), replacing(vars, "lb2", "lb4")
+		move1            = replacing(vars, "lb1 = { zone = 0", "lb1 = { zone = 2")
+		move2            = replacing(vars, "lb2 = { zone = 1", "lb2 = { zone = 2")
+		leaveEtcd        = replacing(vars, `"etcd", `, "")
+	)
+	type edits []tofuEdit
+	for name, c := range map[string]struct {
+		edits edits
+		want  string
+	}{
+		"one is renamed":          {edits{rename1}, ""},
+		"both are renamed":        {edits{rename1, rename2}, both},
+		"both are moved":          {edits{move1, move2}, both},
+		"consent to a resize":     {edits{move1, move2, settingVariable("resize_all_at_once = true")}, both},
+		"one moves and one grows": {edits{move1, replacing(vars, "lb2 = {", `lb2 = { type = "c7i.xlarge",`)}, both},
+		"one of each group":       {edits{move1, replacing(vars, "db2 = {", `db2 = { type = "m7i.xlarge",`)}, ""},
+		"two leave etcd":          {edits{leaveEtcd, leaveEtcd}, "db1, db2 of the group etcd"},
+		"larger volumes":          {edits{settingVariable("data_gib = 200")}, ""},
+		"smaller volumes":         {edits{settingVariable("data_gib = 50")}, "db3 (100 GiB) is larger"},
+	} {
+		t.Run(name, func(t *testing.T) { checkPlan(t, c.edits, c.want) })
+	}
+}
+
+func TestOpenTofuRefusesAnInventoryThatItCannotFollow(t *testing.T) {
+	const servers = "inventory/group_vars/postgres.yml"
+	onHost := func(text string) tofuEdit {
+		return func(t *testing.T, dir string) {
+			noError(t, os.Mkdir(dir+"/inventory/host_vars", 0o755))
+			writing("inventory/host_vars/lb1.yml", text)(t, dir)
+		}
+	}
+	for want, edit := range map[string]tofuEdit{
+		"ports of the group monitor are unknown":    addMonitor,
+		"open pgbouncer.port: 6543":                 onHost("pgbouncer: {port: 6543}"),
+		"open etcd.peer_port: 2390":                 replacing(servers, "imds:", "etcd: {peer_port: 2390}\nimds:"),
+		"postgres.port in eu-west-1/postgres has":   replacing(servers, "postgres:\n", "postgres:\n  port: 5433\n"),
+		"one backup bucket":                         onHost("pgbackrest: {s3: {bucket: second}}"),
+		"one backup bucket, in eu-west-1":           replacing(awsServices, "region: eu-west-1", "region: eu-west-2"),
+		"Name it in pgbackrest.s3":                  replacing(awsServices, "amazonaws.com", "example.com"),
+		"No playbook could log in to db1, db2":      replacing(awsServices, awsKeys, ""),
+		"a key that you remove there would go on w": settingVariable(`ssh_keys = ["alice"]`),
+	} {
+		t.Run(want, func(t *testing.T) { checkPlan(t, []tofuEdit{edit, packInventory}, want) })
 	}
 }
 

@@ -138,7 +138,11 @@ func (m *tofuModule) resource(b *hclsyntax.Block) cty.Value {
 	}
 	if each := b.Body.Attributes["for_each"]; each != nil {
 		instances := map[string]cty.Value{}
-		for key, value := range m.eval(each.Expr, nil).Elements() {
+		all := m.eval(each.Expr, nil)
+		if !all.IsKnown() { // it follows from a data source, and there is no account
+			return cty.DynamicVal
+		}
+		for key, value := range all.Elements() {
 			instances[key.AsString()] = m.askAccount(b, eachScope(key, value))
 		}
 		return cty.ObjectVal(instances)
@@ -206,7 +210,11 @@ func (m *tofuModule) walk(b *hclsyntax.Block, outer map[string]cty.Value) {
 		m.arguments(b, outer)
 		return
 	}
-	for key, value := range m.eval(each.Expr, outer).Elements() {
+	all := m.eval(each.Expr, outer)
+	if !all.IsKnown() && m.account == nil && b.Type == "data" {
+		return
+	}
+	for key, value := range all.Elements() {
 		scope, name := map[string]cty.Value{}, "each"
 		maps.Copy(scope, outer)
 		if b.Type == "dynamic" {
@@ -282,6 +290,7 @@ func (m *tofuModule) functions() map[string]function.Function {
 		"flatten": stdlib.FlattenFunc, "join": stdlib.JoinFunc, "jsonencode": stdlib.JSONEncodeFunc,
 		"keys": stdlib.KeysFunc, "length": stdlib.LengthFunc, "merge": stdlib.MergeFunc,
 		"replace": stdlib.ReplaceFunc, "sort": stdlib.SortFunc, "toset": stdlib.MakeToFunc(cty.Set(cty.String)),
+		"distinct": stdlib.DistinctFunc, "values": stdlib.ValuesFunc,
 		"try": tryfunc.TryFunc, "jsondecode": stdlib.JSONDecodeFunc, "yamldecode": tofuFunction(m.decodeYAML),
 		"file":       fileFunction(func(text []byte) string { return string(text) }),
 		"filebase64": fileFunction(base64.StdEncoding.EncodeToString),

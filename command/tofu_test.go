@@ -15,12 +15,15 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/roles"
-	"github.com/pgrun/pgrun/runner/control"
 )
 
 const (
 	threeRegions = "eu-west-1,eu-central-1,eu-north-1"
 	withStandby  = "eu-west-1,eu-central-1 --standby orders-dr"
+
+	awsServices = "inventory/group_vars/all/services.yml"
+	awsKey      = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEB alice"
+	awsKeys     = "os:\n  ssh_keys: [" + awsKey + "]\n"
 )
 
 // awsDir returns a directory as docs/aws.md describes it before tofu apply.
@@ -43,7 +46,8 @@ func awsDir(t *testing.T, regions string) (string, scaffold.AWSCluster) {
 	if err := cluster.Write(t.Output(), dir, []byte("{}")); err != nil {
 		t.Fatal(err)
 	}
-	replaceIn(t, dir, "cluster.auto.tfvars", "# ssh_keys", "github_repository = \"acme/db\"\n\nssh_keys")
+	settingVariable(`github_repository = "acme/db"`)(t, dir)
+	replaceIn(t, dir, awsServices, "# os:\n#   ssh_keys: [ssh-ed25519 AAAA... you@example.com]\n", awsKeys)
 	noError(t, os.WriteFile(filepath.Join(dir, "pgrun-linux-amd64"), []byte("a program"), 0o755))
 	packInventory(t, dir)
 	return dir, cluster
@@ -55,9 +59,9 @@ func packInventory(t *testing.T, dir string) {
 	out, err := os.Create(filepath.Join(dir, "user-data.yml"))
 	noError(t, err)
 	defer out.Close()
-	p := &program{stdout: out, stderr: os.Stderr}
+	p := &program{stdout: out, stderr: os.Stderr, registry: roles.Registry()}
 	inv := inventory.LoadWith(t.Context(), unlistedOptions([]string{dir + "/inventory"}), &config.Problems{})
-	bundle, err := p.collectFiles(inv, true)
+	bundle, err := p.collectFiles(t.Context(), inv, true)
 	noError(t, err)
 	sum := fmt.Sprintf("%x", sha256.Sum256([]byte(readText(t, dir+"/pgrun-linux-amd64"))))
 	data := userData{Binaries: []binary{{Arch: "amd64", Sum: sum}}, Updates: "s3://boot/inventory.tar.gz"}
@@ -85,7 +89,7 @@ func TestOpenTofuCodeEvaluatesWithWhatInitWrites(t *testing.T) {
 	} {
 		t.Run(regions, func(t *testing.T) {
 			dir, _ := awsDir(t, regions)
-			replaceIn(t, dir, "cluster.auto.tfvars", "\nssh_keys", "\nalarm_email = \"dba@example.com\"\n\nssh_keys")
+			settingVariable(`alarm_email = "dba@example.com"`)(t, dir)
 			m := openTofu(t, dir)
 			if m.plan(); m.unmet != nil {
 				t.Error(m.unmet)
@@ -160,57 +164,5 @@ func TestClientsOfAStandbyNameBothClusters(t *testing.T) {
 	const want = "@eu-central-1.orders.internal:6432,eu-west-1.orders.internal:6432/app?target_session_attrs=read-write"
 	if got := m.eval(m.blocks[at].Body.Attributes["value"].Expr, nil).AsString(); !strings.Contains(got, want) {
 		t.Error(got)
-	}
-}
-
-// staticHosts loads the inventory of init with hosts of a file in place of those of EC2.
-func staticHosts(
-	t *testing.T, dir string, cluster scaffold.AWSCluster, problems *config.Problems,
-) *inventory.Inventory {
-	t.Helper()
-	text := "poolers: {children: {balancers: {}}}\n"
-	for _, group := range []string{"etcd", "postgres", "balancers"} {
-		text += group + ":\n  hosts:\n"
-		for r, region := range cluster.Regions {
-			for i, instance := range region.Instances {
-				if slices.Contains(instance.Groups, group) {
-					text += fmt.Sprintf("    %s: {ansible_host: 10.%d.0.%d}\n", instance.Name, 10*(r+1), 10+i)
-				}
-			}
-		}
-	}
-	if err := os.Remove(filepath.Join(dir, "inventory", "aws_ec2.yml")); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(dir, "inventory", "hosts.yml"), []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	return inventory.LoadBeside(dir, []string{filepath.Join(dir, "inventory")}, nil, problems)
-}
-
-func TestSecurityGroupsHaveThePortsThatRolesClaim(t *testing.T) {
-	dir, cluster := awsDir(t, threeRegions)
-	m := openTofu(t, dir)
-	var opened, claimed []string
-	for _, p := range m.value("local.ports").AsValueSlice() {
-		var hosts []string
-		for name, instance := range m.value("local.instances").Elements() {
-			if slices.ContainsFunc(instance.GetAttr("groups").AsValueSlice(), p.GetAttr("on").RawEquals) {
-				hosts = append(hosts, name.AsString())
-			}
-		}
-		opened = append(opened, fmt.Sprintln(p.GetAttr("port").AsBigFloat(), hosts, p.GetAttr("clients").True()))
-	}
-	problems := &config.Problems{}
-	for _, p := range control.Ports(staticHosts(t, dir, cluster, problems), roles.Registry(), problems) {
-		claimed = append(claimed, fmt.Sprintln(formatPort(p.Port), slices.Sorted(slices.Values(p.Hosts)),
-			len(p.Networks) > 0))
-	}
-	if err := problems.Err(); err != nil {
-		t.Fatal(err)
-	}
-	if !slices.Equal(opened, claimed) {
-		t.Errorf("port, hosts and whether clients reach it; security_groups.tf has\n%s\nand the roles claim\n%s",
-			opened, claimed)
 	}
 }

@@ -25,7 +25,7 @@ var ec2Suffix = regexp.MustCompile(`aws_ec2\.ya?ml$`)
 func (l *loader) sourceOf(path string, root *yaml.Node) Source {
 	_, plugin := yamlnode.Get(root, "plugin")
 	if plugin != nil && ec2Suffix.MatchString(path) && strings.TrimPrefix(plugin.Value, "amazon.aws.") == "aws_ec2" {
-		return ec2Source{path: path, root: root, lookup: l.inv.lookup, outages: l.inv.outages}
+		return ec2Source{path: path, root: root, lookup: l.inv.lookup, outages: l.inv.outages, placeholders: l.placeholders}
 	}
 	return yamlSource{root}
 }

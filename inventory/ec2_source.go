@@ -22,6 +22,8 @@ type ec2Source struct {
 	root    *yaml.Node
 	lookup  *roster.Lookup // nil: every region must be listed
 	outages *aws.Outages
+
+	placeholders []Placeholder
 }
 
 func (s ec2Source) Read(ctx context.Context, listing Listing, files *config.Files, p *config.Problems) Yield {
@@ -32,6 +34,8 @@ func (s ec2Source) Read(ctx context.Context, listing Listing, files *config.File
 	if f.problems.Count() == 0 && listing != Unlisted {
 		regions = f.listRegions(ctx, s, listing)
 		y.Regions = f.regions
+	} else if len(s.placeholders) > 0 {
+		regions = f.listPlaceholders(s.placeholders)
 	}
 	if f.problems.Count() == 0 {
 		y.Stale = slices.ContainsFunc(regions, func(r ec2Region) bool { return r.stale })

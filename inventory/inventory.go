@@ -157,6 +157,9 @@ type Options struct {
 	Listing  Listing
 	Local    bool // this machine is one of the hosts, and reads secrets in its own region
 
+	// Placeholders are the instances of aws_ec2 files in Unlisted mode.
+	Placeholders []Placeholder
+
 	ConnectsLocally bool // the default of ansible_connection is local
 
 	Vault config.Vault // decrypts files and !vault values; nil: there is no password
@@ -178,6 +181,7 @@ func LoadWith(ctx context.Context, o Options, p *config.Problems) *Inventory {
 		l.checkScript = o.CheckScript
 	}
 	l.inv.local, l.inv.localDefault = o.Local, o.ConnectsLocally
+	l.placeholders = o.Placeholders
 	l.inv.Files.UseVault(o.Vault)
 	if l.inv.lookup = roster.LookupOf(o.Lookup); l.inv.lookup != nil {
 		l.inv.outages = &l.inv.lookup.Outages

@@ -31,7 +31,8 @@ type loader struct {
 	listings int  // see maxListings
 	exceeded bool // a limit was exceeded
 
-	checkScript func(path string) error
+	checkScript  func(path string) error
+	placeholders []Placeholder
 }
 
 // newLoader returns a loader whose inventory has only the built-in groups all and ungrouped.

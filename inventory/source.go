@@ -24,7 +24,7 @@ const (
 	Ask Listing = iota
 	// Offline makes no requests, and yields the hosts of the cached answer, if there is one.
 	Offline
-	// Unlisted makes no requests and yields no hosts. All group_vars and host_vars are read; see Unused.
+	// Unlisted makes no requests and yields only Options.Placeholders. All group_vars and host_vars are read; see Unused.
 	Unlisted
 	// Current yields what the cloud lists now, as Ansible does. The cache is neither read nor updated.
 	Current

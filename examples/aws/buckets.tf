@@ -1,10 +1,12 @@
 # New buckets are private and encrypted by default.
 
+# Another pgbackrest.s3.bucket would delete this one, so the plan fails. pgrun's docs/aws.md says how to keep both.
 resource "aws_s3_bucket" "backups" {
-  bucket = var.backup_bucket
+  bucket = local.backup_bucket
   lifecycle {
     prevent_destroy = true
   }
+  depends_on = [terraform_data.needs]
 }
 
 # The backups role cannot delete versions, so what a superuser deletes stays for two weeks.
@@ -44,5 +46,5 @@ resource "aws_s3_object" "boot" {
   key         = each.key
   source      = "${path.module}/${each.key}"
   source_hash = filesha256("${path.module}/${each.key}")
-  depends_on  = [terraform_data.agreement, terraform_data.packed, terraform_data.same_cluster]
+  depends_on  = [terraform_data.agreement, terraform_data.needs, terraform_data.same_cluster]
 }

@@ -22,21 +22,37 @@ resource "terraform_data" "same_cluster" {
   }
 }
 
-data "aws_instances" "existing" {
-  for_each             = local.instances
+data "aws_instances" "of_group" {
+  for_each = merge([
+    for region in keys(var.regions) : {
+      for group in local.role_groups : "${region}/${group}" => { region = region, group = group }
+    }
+  ]...)
   region               = each.value.region
-  instance_tags        = { Name = each.key, "pgrun:cluster" = local.name }
+  instance_tags        = { "pgrun:cluster" = local.name }
   instance_state_names = local.live_states
+  filter {
+    name   = "tag:pgrun:groups"
+    values = ["*${each.value.group}*"]
+  }
 }
 
-data "aws_instances" "of_planned_type" {
+# The running instance that a planned one already is, and that the plan neither replaces nor stops.
+data "aws_instances" "kept" {
   for_each             = local.instances
   region               = each.value.region
   instance_tags        = { Name = each.key, "pgrun:cluster" = local.name }
   instance_state_names = local.live_states
   filter {
-    name   = "instance-type"
-    values = [each.value.type]
+    name   = "availability-zone"
+    values = [local.zone_names[each.value.place]]
+  }
+  dynamic "filter" {
+    for_each = var.resize_all_at_once ? [] : [each.value.type]
+    content {
+      name   = "instance-type"
+      values = [filter.value]
+    }
   }
 }
 
@@ -68,12 +84,34 @@ data "aws_subnets" "of_unlisted_zone" {
   tags   = { Name = "${local.name}-members-${each.value.zone}", "pgrun:cluster" = local.name }
 }
 
+data "aws_ebs_volumes" "existing" {
+  for_each = { for name, i in local.instances : name => i if i.database }
+  region   = each.value.region
+  tags     = { Name = "${local.name}-${each.key}", "pgrun:cluster" = local.name }
+}
+
+data "aws_ebs_volume" "existing" {
+  for_each = { for name, found in data.aws_ebs_volumes.existing : name => found.ids[0] if length(found.ids) == 1 }
+  region   = local.instances[each.key].region
+  filter {
+    name   = "volume-id"
+    values = [each.value]
+  }
+}
+
 locals {
   live_states = ["pending", "running", "stopping", "stopped"]
-  resized = [
-    for name, found in data.aws_instances.existing : name
-    if length(found.ids) > 0 && length(data.aws_instances.of_planned_type[name].ids) == 0
-  ]
+  # By group, the instances that the plan stops, terminates or takes out of it. strcontains matches as the filter does.
+  taken = {
+    for group in local.role_groups : group => [
+      for id in flatten([for region in keys(var.regions) : data.aws_instances.of_group["${region}/${group}"].ids]) : id
+      if !contains(flatten([
+        for name, i in local.instances : data.aws_instances.kept[name].ids if strcontains(join(",", i.groups), group)
+      ]), id)
+    ]
+  }
+  outages   = [for group, ids in local.taken : "${join(", ", ids)} of the group ${group}" if length(ids) > 1]
+  shrinking = [for name, found in data.aws_ebs_volume.existing : "${name} (${found.size} GiB)" if found.size > var.data_gib]
   of_other_architecture = [
     for name, found in data.aws_ec2_instance_type.planned : "${name} (${local.instances[name].type})"
     if !contains(found.supported_architectures, replace(var.architecture, "amd64", "x86_64"))
@@ -84,12 +122,16 @@ locals {
 resource "terraform_data" "no_outage" {
   lifecycle {
     precondition {
-      condition     = length(local.resized) <= 1 || var.resize_all_at_once
+      condition     = length(local.outages) == 0
       error_message = <<-EOT
-        This would stop ${join(", ", local.resized)} at the same time, to change their type.
-        Set `type` of one instance in var.regions, apply, and wait until `pgrun status` is healthy. Then take the next.
-        To accept the outage, add -var resize_all_at_once=true.
+        This would stop or remove ${join(" and ", local.outages)} at the same time. `tofu output instances` has their names.
+        Change the type, zone, name or groups of one instance in var.regions, apply, and wait until `pgrun status` is healthy.
+        Then take the next. To accept the outage of a change of type, add -var resize_all_at_once=true.
       EOT
+    }
+    precondition {
+      condition     = length(local.shrinking) == 0
+      error_message = "A volume cannot shrink, and that of ${join(", ", local.shrinking)} is larger than var.data_gib. Raise it again."
     }
     precondition {
       condition     = length(local.of_other_architecture) == 0

@@ -7,6 +7,10 @@ locals {
       for zone in concat(r.zones, [for i in r.instances : i.zone]) : { "${region}/${zone}" = { region = region, zone = zone } }
     ]
   ])...)
+  zone_names = {
+    for key, place in local.places :
+    key => try(sort(data.aws_availability_zones.all[place.region].names)[place.zone], "none")
+  }
   # The first four /24 of each VPC.
   member_networks = [for r in var.regions : cidrsubnet(r.network, 6, 0)]
 }
@@ -32,13 +36,20 @@ resource "aws_subnet" "private" {
   for_each          = local.places
   region            = each.value.region
   vpc_id            = aws_vpc.main[each.value.region].id
-  availability_zone = sort(data.aws_availability_zones.all[each.value.region].names)[each.value.zone]
+  availability_zone = local.zone_names[each.key]
   cidr_block        = cidrsubnet(var.regions[each.value.region].network, 8, each.value.zone)
   tags              = { Name = "${local.name}-members-${each.value.zone}" }
   lifecycle {
     ignore_changes = [availability_zone] # the list of zones can change
     # The provider replaces an NLB that loses a subnet. Keep the zone in the region's list of zones.
     prevent_destroy = true
+    precondition {
+      condition     = local.zone_names[each.key] != "none"
+      error_message = <<-EOT
+        ${each.value.region} has no zone ${each.value.zone}. In var.regions, these are counted from 0:
+        ${join(", ", sort(data.aws_availability_zones.all[each.value.region].names))}
+      EOT
+    }
   }
 }
 

@@ -2,17 +2,17 @@
 # does not wait for these health checks.
 
 locals {
-  nlb_ports   = [5000, 5001, 6432]
   balancers   = { for name, i in local.instances : name => i if contains(i.groups, "balancers") }
   nlb_regions = toset([for i in local.balancers : i.region])
+  endpoints   = { for region in local.nlb_regions : region => try(local.needs.groups["${region}/balancers"].endpoints, []) }
   listeners = merge([
     for region in local.nlb_regions : {
-      for port in local.nlb_ports : "${region}:${port}" => { region = region, port = port }
+      for e in local.endpoints[region] : "${region}:${e.port}" => { region = region, port = e.port, pooled = e.pooled }
     }
   ]...)
   targets = merge([
     for name, i in local.balancers : {
-      for port in local.nlb_ports : "${name}:${port}" => { name = name, region = i.region, port = port }
+      for e in local.endpoints[i.region] : "${name}:${e.port}" => { name = name, region = i.region, port = e.port }
     }
   ]...)
 }
@@ -43,7 +43,7 @@ resource "aws_lb_target_group" "main" {
   # A cancel request is a new connection, and only the PgBouncer that has the session can serve it.
   stickiness {
     type    = "source_ip"
-    enabled = each.value.port == 6432
+    enabled = each.value.pooled
   }
   health_check {
     protocol            = "TCP"
@@ -52,6 +52,7 @@ resource "aws_lb_target_group" "main" {
     healthy_threshold   = 2
     unhealthy_threshold = 2
   }
+  depends_on = [terraform_data.needs]
 }
 
 resource "aws_lb_target_group_attachment" "main" {

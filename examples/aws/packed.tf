@@ -12,13 +12,17 @@ locals {
     ],
   )
   pack_again = <<-EOT
-    Run this with pgrun 0.7.0 or later:
+    Run this with pgrun 0.8.0 or later:
       pgrun user-data -i inventory --binary 's3://${var.boot_bucket}/pgrun-linux-{arch}' --updates s3://${var.boot_bucket}/inventory.tar.gz --archive inventory.tar.gz > user-data.yml
   EOT
 }
 
 resource "terraform_data" "packed" {
   lifecycle {
+    precondition {
+      condition     = length(keys(local.needs.groups)) > 0
+      error_message = "inventory.tar.gz.json does not list the inventory's ports. ${local.pack_again}"
+    }
     precondition {
       condition     = length(local.outdated_files) == 0
       error_message = "inventory.tar.gz differs from the checkout in ${join(", ", local.outdated_files)}. ${local.pack_again}"

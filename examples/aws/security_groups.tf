@@ -1,21 +1,7 @@
-# The ports are those of `pgrun inventory -i inventory --ports`. Sources are networks, since a rule cannot
-# name a security group of another region. SSH needs no port: it comes through Session Manager.
+# The ports are those of the inventory. Members reach all of them, and cluster.networks those with clients. Sources are
+# networks, since a rule cannot name a security group of another region. SSH needs no port: it comes through Session Manager.
 
 locals {
-  # Members reach all of them, and cluster.networks those with clients.
-  ports = [
-    { port = 2379, on = "etcd", clients = false },     # etcd for its clients
-    { port = 2380, on = "etcd", clients = false },     # etcd for its members
-    { port = 5000, on = "balancers", clients = true }, # HAProxy for writes
-    { port = 5001, on = "balancers", clients = true }, # HAProxy for replicas
-    { port = 5002, on = "balancers", clients = true }, # HAProxy for synchronous replicas
-    { port = 5003, on = "balancers", clients = true }, # HAProxy for asynchronous replicas
-    { port = 5432, on = "postgres", clients = true },  # PostgreSQL
-    { port = 6432, on = "balancers", clients = true }, # PgBouncer
-    { port = 7000, on = "balancers", clients = true }, # HAProxy's statistics
-    { port = 8008, on = "postgres", clients = false }, # Patroni's REST API
-    { port = 8432, on = "postgres", clients = false }, # pgBackRest
-  ]
   security_groups = merge(flatten([
     for i in local.instances : [
       for group in i.groups : { "${i.region}/${group}" = { region = i.region, group = group } }
@@ -29,9 +15,9 @@ resource "aws_security_group" "group" {
   name     = "${local.name}-${each.value.group}"
   vpc_id   = aws_vpc.main[each.value.region].id
   dynamic "ingress" {
-    for_each = [for p in local.ports : p if p.on == each.value.group]
+    for_each = try(local.needs.groups[each.key].ports, [])
     content {
-      protocol    = "tcp"
+      protocol    = ingress.value.protocol
       from_port   = ingress.value.port
       to_port     = ingress.value.port
       cidr_blocks = ingress.value.clients ? local.cluster.networks : local.member_networks
@@ -43,6 +29,7 @@ resource "aws_security_group" "group" {
     to_port     = 0
     cidr_blocks = ["0.0.0.0/0"]
   }
+  depends_on = [terraform_data.needs]
 }
 
 # The balancers see only the NLB's address, so it is this group that keeps other networks out.
@@ -52,7 +39,7 @@ resource "aws_security_group" "nlb" {
   name     = "${local.name}-nlb"
   vpc_id   = aws_vpc.main[each.key].id
   dynamic "ingress" {
-    for_each = local.nlb_ports
+    for_each = [for e in local.endpoints[each.key] : e.port]
     content {
       protocol    = "tcp"
       from_port   = ingress.value
@@ -66,4 +53,5 @@ resource "aws_security_group" "nlb" {
     to_port     = 65535
     cidr_blocks = local.member_networks
   }
+  depends_on = [terraform_data.needs]
 }

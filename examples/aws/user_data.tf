@@ -46,7 +46,8 @@ locals {
       write_files = concat(local.agent_files, try(local.volume_files[name], []), local.pgrun_part.write_files)
       runcmd      = concat(["systemctl enable --now --no-block install-agents.service"], local.pgrun_part.runcmd)
 
-      ssh_authorized_keys = var.ssh_keys
+      # The inventory's keys have pgrun's mark, so that it removes one that is withdrawn while the instance boots.
+      ssh_authorized_keys = concat(local.inventory_keys[name], var.ssh_keys)
     })
   }
   user_data = { for name, config in local.cloud_config : name => base64gzip("#cloud-config\n${yamlencode(config)}") }

@@ -1,4 +1,4 @@
-# `pgrun init` writes those up to state_bucket into cluster.auto.tfvars. Add ssh_keys there.
+# `pgrun init` writes those up to state_bucket into cluster.auto.tfvars.
 
 variable "regions" {
   description = "Each region's VPC (a /16) and its instances by name. Zones are counted from 0 to 3."
@@ -26,12 +26,7 @@ variable "standby_region" {
 }
 
 variable "bucket_region" {
-  description = "The region of the buckets, the log group and the alarm."
-  type        = string
-}
-
-variable "backup_bucket" {
-  description = "The bucket of pgbackrest.s3 in the inventory."
+  description = "The region of the buckets, the log group and the alarms."
   type        = string
 }
 
@@ -64,24 +59,27 @@ variable "other_type" {
 }
 
 variable "resize_all_at_once" {
-  description = "Lets one apply change the type of several instances, which stops them together. Give it with -var."
+  description = "Lets one apply change the type of several instances of a group, which stops them together. Give it with -var."
   type        = bool
   default     = false
 }
 
 variable "data_gib" {
-  description = "The size of each data volume."
+  description = "The size of each data volume. It can only grow."
   type        = number
   default     = 100
 }
 
 variable "ssh_keys" {
-  description = "Public keys for the user admin of new instances, for `pgrun status` and pushes. For running instances, see docs/aws.md."
+  description = "Use os.ssh_keys in the inventory instead. Running instances do not follow this list, so it cannot change."
   type        = list(string)
-  validation {
-    condition     = length(var.ssh_keys) > 0
-    error_message = "Name at least one key: without it no playbook can reach the instances."
-  }
+  default     = []
+}
+
+variable "backup_bucket" {
+  description = "The backup bucket, only for an inventory whose pgbackrest.s3 names none in Amazon S3."
+  type        = string
+  default     = null
 }
 
 variable "alarm_email" {

@@ -193,3 +193,8 @@ func Ports(inv *inventory.Inventory, registry runner.Registry, problems *config.
 	})
 	return ports
 }
+
+// Peers returns each host as the roles of other hosts see it, with its claims.
+func Peers(inv *inventory.Inventory, registry runner.Registry, problems *config.Problems) []runner.Peer {
+	return lists.Map(resolveAll(inv, registry, problems).members, func(m *member) runner.Peer { return m.peer })
+}

@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/pgrun/pgrun/command/internal/infra"
 )
 
 // ChecksumsSuffix is added to an archive's path to name the file with its checksums.
@@ -18,10 +20,12 @@ type checksums struct {
 	Files   map[string]string `json:"files"`
 	// Unpacked names the other files in the inventory's directories. They have no checksum, since one may be a password.
 	Unpacked []string `json:"unpacked"`
+	// Needs is set for an inventory from EC2.
+	Needs *infra.Needs `json:"needs,omitempty"`
 }
 
 // EncodeChecksums describes a collected archive and its packed form in JSON, with paths relative to dir.
-func (a *Archive) EncodeChecksums(packed []byte, dir string) ([]byte, error) {
+func (a *Archive) EncodeChecksums(packed []byte, dir string, needs *infra.Needs) ([]byte, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return nil, err
@@ -31,6 +35,7 @@ func (a *Archive) EncodeChecksums(packed []byte, dir string) ([]byte, error) {
 		return filepath.ToSlash(path)
 	}
 	sums := checksums{Archive: fmt.Sprintf("%x", sha256.Sum256(packed)), Files: map[string]string{}, Unpacked: []string{}}
+	sums.Needs = needs
 	for name, content := range a.Files {
 		sums.Files[fromDir(name)] = fmt.Sprintf("%x", sha256.Sum256(content))
 	}

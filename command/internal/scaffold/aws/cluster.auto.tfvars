@@ -20,8 +20,5 @@ standby_region = "{{ (index .Regions 1).Name }}"
 {{- end }}
 
 bucket_region = "{{ .BucketRegion }}"
-backup_bucket = "{{ .Bucket "backups" }}"
 boot_bucket   = "{{ .Bucket "boot" }}"
 state_bucket  = "{{ .Bucket "state" }}"
-
-# ssh_keys = ["ssh-ed25519 AAAA... you@example.com"]

@@ -1,7 +1,7 @@
 # Plans on pull requests, and applies what is merged into main. It needs these variables of the repository:
 #   AWS_PLAN_ROLE, AWS_APPLY_ROLE  from `tofu output workflow_roles`
 #   AWS_REGION, BOOT_BUCKET        bucket_region and boot_bucket of cluster.auto.tfvars
-#   PGRUN_URL, PGRUN_SHA256        of pgrun-linux-amd64, 0.7.0 or later, which new instances get too
+#   PGRUN_URL, PGRUN_SHA256        of pgrun-linux-amd64, 0.8.0 or later, which new instances get too
 name: tofu
 on:
   pull_request:
@@ -38,7 +38,7 @@ jobs:
       - name: Check the inventory with the running instances
         run: |
           ./pgrun-linux-amd64 site.yml -i inventory --syntax-check \
-            -e '{cluster: {expected: {etcd: 1, postgres: 1, balancers: 0}}}'
+            -e '{cluster: {expected: {etcd: 1, postgres: 1, balancers: 0, poolers: 0, backup: 0, monitor: 0}}}'
       - run: tofu init -input=false
       - if: github.event_name == 'pull_request'
         run: tofu plan -input=false -lock=false # this role writes nothing, not even the lock

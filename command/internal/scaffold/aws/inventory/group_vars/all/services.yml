@@ -1,4 +1,7 @@
 ansible_user: admin
+# Who may log in as admin. A key that you remove here stops working.
+# os:
+#   ssh_keys: [ssh-ed25519 AAAA... you@example.com]
 pki:
   ca_certificate: !file ../../../ca.crt
   ca_key: !ssm /pgrun/{{ .Name }}/ca.key
