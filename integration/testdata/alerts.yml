@@ -164,8 +164,14 @@ tests:
       - {series: 'node_timex_maxerror_seconds{instance="lb2"}', values: '16x90'}
       - {series: 'node_filesystem_avail_bytes{instance="lb2", mountpoint="/", fstype="ext4"}', values: '15x90'}
       - {series: 'node_filesystem_size_bytes{instance="lb2", mountpoint="/", fstype="ext4"}', values: '100x90'}
+      - {series: 'node_filesystem_free_bytes{instance="lb2", mountpoint="/", fstype="ext4"}', values: '15x90'}
       - {series: 'node_filesystem_avail_bytes{instance="lb3", mountpoint="/", fstype="ext4"}', values: '5x90'}
       - {series: 'node_filesystem_size_bytes{instance="lb3", mountpoint="/", fstype="ext4"}', values: '100x90'}
+      - {series: 'node_filesystem_free_bytes{instance="lb3", mountpoint="/", fstype="ext4"}', values: '5x90'}
+      # Half full, with many reserved blocks: no alert.
+      - {series: 'node_filesystem_size_bytes{instance="lb1", mountpoint="/", fstype="ext4"}', values: '100x90'}
+      - {series: 'node_filesystem_free_bytes{instance="lb1", mountpoint="/", fstype="ext4"}', values: '90x90'}
+      - {series: 'node_filesystem_avail_bytes{instance="lb1", mountpoint="/", fstype="ext4"}', values: '10x90'}
       - {series: 'node_filesystem_device_error{instance="lb2", device="/dev/vdb", mountpoint="/data/pg_wal", fstype="xfs"}', values: '1x90'}
       - {series: 'node_filesystem_device_error{instance="lb3", device="/dev/vdb", mountpoint="/data/pg_wal", fstype="xfs"}', values: '1x90'}
       - {series: 'node_filesystem_size_bytes{instance="lb3", device="/dev/vdb", mountpoint="/srv/wal", fstype="xfs"}', values: '100x90'}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/host/diskfree"
+	"github.com/pgrun/pgrun/internal/host/mounts"
 	"github.com/pgrun/pgrun/internal/service/alerts"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -18,9 +19,9 @@ import (
 
 // filesystem is df's report on the file system that holds a directory.
 type filesystem struct {
-	dir, mount      string
-	size, available int64 // bytes
-	noInodes        bool
+	dir, mount            string
+	size, used, available int64 // bytes
+	noInodes              bool
 }
 
 // String returns the mount point, followed by the directory if that differs.
@@ -43,7 +44,9 @@ func (f filesystem) holds(dir string, disks []filesystem) bool {
 
 // listFilesystems returns the file systems that hold packages and data, without duplicates.
 func listFilesystems(ctx context.Context, o *runner.Observer, more ...string) ([]filesystem, error) {
-	df := diskfree.Query{Columns: []diskfree.Column{diskfree.Size, diskfree.Free, diskfree.Inodes, diskfree.Mount}}
+	df := diskfree.Query{Columns: []diskfree.Column{
+		diskfree.Size, diskfree.Used, diskfree.Free, diskfree.Inodes, diskfree.Mount,
+	}}
 	dirs := slices.Concat([]string{"/", "/var"}, dataDirs(o.View), more)
 	for _, dir := range dirs {
 		there, err := nearestExisting(ctx, o, dir)
@@ -60,7 +63,7 @@ func listFilesystems(ctx context.Context, o *runner.Observer, more ...string) ([
 	var list []filesystem
 	for i, d := range disks {
 		if !slices.ContainsFunc(list, func(other filesystem) bool { return other.mount == d.Mount }) {
-			list = append(list, filesystem{dirs[i], d.Mount, d.Size, d.Free, d.HasNoInodes})
+			list = append(list, filesystem{dirs[i], d.Mount, d.Size, d.Used, d.Free, d.HasNoInodes})
 		}
 	}
 	return list, err
@@ -93,10 +96,25 @@ func (r *Role) ensureDisk(ctx context.Context, t *runner.Target) error {
 	if err := runAll(ctx, t, r.diskCheck(installed)); err != nil || !installed {
 		return err
 	}
+	if err := refuseReadOnlyData(ctx, t.Observer); err != nil {
+		return err
+	}
 	wrong, err := r.checkMinDisk(ctx, t.Observer)
 	if wrong != "" {
 		t.Skip(ctx, "enough disk space", wrong+"; continuing, since the services are already installed")
 		t.Warn("%s: free some space before the disk is full", wrong)
+	}
+	return err
+}
+
+// refuseReadOnlyData saves a run from waiting for a server that cannot start.
+func refuseReadOnlyData(ctx context.Context, o *runner.Observer) error {
+	table, _ := mounts.Read(ctx, o) // without it, the wait finds out
+	disks, err := listFilesystems(ctx, o)
+	for _, disk := range disks {
+		if table[disk.mount].IsReadOnly && dependentAbilities(o.View, disk, disks)&runner.Writes != 0 {
+			return explainReadOnly(ctx, o, runner.Finding{}, disk).Refuse()
+		}
 	}
 	return err
 }
@@ -181,7 +199,7 @@ func (r *Role) nearlyFull(f filesystem) string {
 
 // checkShare reports a file system of which more than a fraction is in use.
 func (f filesystem) checkShare(limit float64) string {
-	used := 1 - float64(f.available)/float64(max(f.size, 1))
+	used := float64(f.used) / float64(max(f.used+f.available, 1)) // as in df, without the reserved blocks
 	if used <= limit {
 		return ""
 	}

@@ -29,7 +29,7 @@ func setFreeSpace(h *fake.Host, free int64) {
 func df(c modules.Command, free int64, mount string) string {
 	text := "    1B-blocks        Avail Mounted on\n"
 	for range c.Argv[3:] {
-		text += fmt.Sprintf("100000000000 %d %s\n", free, mount)
+		text += fmt.Sprintf("100000000000 %d %d %s\n", 100_000_000_000-free, free, mount)
 	}
 	return text
 }
@@ -176,7 +176,8 @@ func TestAFullDataDiskIsNamed(t *testing.T) {
 	h.PutDir("/data", modules.Attributes{})
 	h.Install(fake.Package{Name: "etcd-server", Version: "3.5"})
 	h.Answer(func(c modules.Command) (string, error) {
-		return "size avail target\n9000000000 5000000000 /\n9000000000 5000000000 /\n9000000000 0 /data\n", nil
+		return "size used avail target\n" + strings.Repeat("9000000000 4000000000 5000000000 /\n", 2) +
+			"9000000000 9000000000 0 /data\n", nil
 	}, "df")
 	c := inventory(trixieFacts())
 	c.Hosts[0].Sections["etcd"] = "data_dir: /data/etcd/main"
@@ -251,9 +252,9 @@ func TestTheDisksOfPostgresCount(t *testing.T) {
 			text := "size avail target\n"
 			for _, dir := range c.Argv[3:] {
 				if strings.HasPrefix(dir, place) {
-					text += "9000000000 0 " + place + "\n"
+					text += "9000000000 9000000000 0 " + place + "\n"
 				} else {
-					text += "9000000000 5000000000 /\n"
+					text += "9000000000 4000000000 5000000000 /\n"
 				}
 			}
 			return text, nil

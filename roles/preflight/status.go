@@ -131,7 +131,7 @@ func explainReadOnly(ctx context.Context, o *runner.Observer, f runner.Finding, 
 	if lines := journald.Matching(journald.ReadKernel(ctx, o), diskError, 2); len(lines) > 0 {
 		logged = "The kernel logged: " + journald.Clean(strings.Join(lines, "; "))
 	}
-	return f.Cure(what, advice.Say("once the disk is repaired, remount it for writing, then ").Run("site.yml")).
+	return f.Cure(what, advice.Say("repair the disk, and mount it again for writing; then ").Run("site.yml")).
 		Explain("%s", logged)
 }
 

@@ -58,3 +58,9 @@ func TestOnlyTheDiskOfTheDataStopsWrites(t *testing.T) {
 		}
 	}
 }
+
+func TestReservedBlocksAreNotInUse(t *testing.T) {
+	if got := (filesystem{size: 252, used: 18, available: 20}).checkShare(0.4); got != "is 47 % full" {
+		t.Errorf("the disk %s", got)
+	}
+}

@@ -33,7 +33,8 @@ func TestUpgradeGateCountsBytes(t *testing.T) {
 		h.Say("big:\n  Installed: 1\n  Candidate: "+c.candidate+"\n", "apt-cache", "policy")
 		h.Say(bigPackage, "apt-cache", "show", "big=2")
 		h.Answer(func(df modules.Command) (string, error) {
-			return "header\n" + strings.Repeat(fmt.Sprintf("%d %d 1%% /\n", c.size<<30, c.free<<30), len(df.Argv)-3), nil
+			line := fmt.Sprintf("%d %d %d 1%% /\n", c.size<<30, (c.size-c.free)<<30, c.free<<30)
+			return "header\n" + strings.Repeat(line, len(df.Argv)-3), nil
 		}, "df")
 		cluster := inventory(trixieFacts())
 		cluster.Hosts[0].Sections[Name] = c.section

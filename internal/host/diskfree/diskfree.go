@@ -15,6 +15,7 @@ type Column string
 // The columns. Mount must come last, since it may contain spaces.
 const (
 	Size   Column = "size"
+	Used   Column = "used"
 	Free   Column = "avail"
 	Inodes Column = "ipcent"
 	Mount  Column = "target"
@@ -22,9 +23,9 @@ const (
 
 // Disk is the file system that holds a directory. Only the fields of the query's columns are set.
 type Disk struct {
-	Size, Free  int64 // bytes
-	HasNoInodes bool
-	Mount       string
+	Size, Used, Free int64 // bytes
+	HasNoInodes      bool
+	Mount            string
 }
 
 // Query asks for some columns about some directories.
@@ -65,6 +66,8 @@ func (d *Disk) parseLine(line string, columns []Column) (err error) {
 		switch column {
 		case Size:
 			d.Size, err = strconv.ParseInt(field, 10, 64)
+		case Used:
+			d.Used, err = strconv.ParseInt(field, 10, 64)
 		case Free:
 			d.Free, err = strconv.ParseInt(field, 10, 64)
 		case Inodes:

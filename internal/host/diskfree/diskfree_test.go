@@ -11,7 +11,7 @@ func TestParse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := []Disk{{100, 7, false, "/"}, {20000, 300, true, "/srv/my disk"}}; !slices.Equal(disks, want) {
+	if want := []Disk{{100, 0, 7, false, "/"}, {20000, 0, 300, true, "/srv/my disk"}}; !slices.Equal(disks, want) {
 		t.Errorf("got %v, want %v", disks, want)
 	}
 	for _, output := range []string{"", "Avail\n", "Avail\n-\n", "Avail\n1\n2\n"} {

@@ -34,9 +34,11 @@ func Parse(mountinfo string) Table {
 	table := Table{}
 	for line := range strings.Lines(mountinfo) {
 		if f := strings.Fields(line); len(f) > options {
-			// After a disk error, only the options of the file system, which come last, have "ro".
+			// After a disk error, only the options of the file system, which come last, have "ro". In newer kernels ext4
+			// keeps "rw", and adds "emergency_ro".
 			all := strings.Split(f[options]+","+f[len(f)-1], ",")
-			table[Unescape(f[point])] = Mount{f[device], Unescape(f[root]), slices.Contains(all, "ro")}
+			isReadOnly := slices.Contains(all, "ro") || slices.Contains(all, "emergency_ro")
+			table[Unescape(f[point])] = Mount{f[device], Unescape(f[root]), isReadOnly}
 		}
 	}
 	return table

@@ -81,7 +81,9 @@ func archiveBehindAlert() Alert {
 const NearlyFull = 0.92
 
 func storageAlerts() []Alert {
-	const used = `max by (cluster, instance, mountpoint) (1 - node_filesystem_avail_bytes{fstype!~"tmpfs|ramfs"} / node_filesystem_size_bytes)`
+	// As in df, reserved blocks count neither as used nor as available.
+	const used = `max by (cluster, instance, mountpoint) (1 - node_filesystem_avail_bytes{fstype!~"tmpfs|ramfs"}` +
+		` / (node_filesystem_size_bytes - node_filesystem_free_bytes + node_filesystem_avail_bytes))`
 	const runbook = "Find what grows: `du -xah {{ $labels.mountpoint }} | sort -h | tail -n 20`. If it is pg_wal, look for the alerts ArchiveFailing and SlotRetainsWAL. " +
 		"Never delete files of pg_wal by hand. Make the disk larger, or remove old logs and packages. " +
 		"If it is a backup repository, `pgrun backup-expire.yml --check -e keep_full=1` shows what deleting backups frees."
