@@ -59,6 +59,9 @@ func ExplainExit(run []string) (messages []string) {
 	if hasError {
 		return Errors(run)
 	}
+	if words := findLastWords(run, maxQuotedLines-1); len(words) > 0 { // systemd may have logged many lines since
+		return append(words, Matching(run, exitLine, 1)...)
+	}
 	for _, line := range run[max(0, len(run)-maxQuotedLines):] {
 		message, _ := parseLine(line)
 		messages = append(messages, cmp.Or(message, Clean(line)))

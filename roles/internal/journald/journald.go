@@ -66,10 +66,18 @@ func Deaths(lines []string, unit string) (count int, last []string) {
 			begin = i + 1 // an earlier run has ended without a failure
 		}
 		if strings.HasPrefix(line, unit+": Failed with result") {
-			count, last, begin = count+1, lines[begin:i+1], i+1
+			// A start that systemd has refused is no run: the service's own error is in the one before.
+			if run := lines[begin : i+1]; last == nil || !slices.ContainsFunc(run, isRefusedStart) {
+				last = run
+			}
+			count, begin = count+1, i+1
 		}
 	}
 	return count, last
+}
+
+func isRefusedStart(line string) bool {
+	return strings.Contains(line, ": Start request repeated too quickly")
 }
 
 // Matching returns the last lines that match, without duplicates.

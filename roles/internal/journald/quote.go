@@ -1,6 +1,7 @@
 package journald
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -102,6 +103,8 @@ var (
 		`No such file|[Pp]ermission denied|already in use|No space left|Read-only file system|^in ".+", line \d+`)
 	exitLine    = regexp.MustCompile(`: (Main process exited|Failed at step|.* timed out\.|.*killed by the OOM killer)`)
 	systemdLine = regexp.MustCompile(`^\S+\.service: |, ignoring: `)
+	// runBoundary matches systemd's lines between two runs of a unit.
+	runBoundary = regexp.MustCompile(`^(Starting|Started|Stopped|Failed to start) \S+\.service|: Failed with result`)
 	warningLine = regexp.MustCompile(`\bWARN(ING)?\b`)
 	// linePrefix matches the time and the process ID with which services begin a line.
 	linePrefix = regexp.MustCompile(`^((ts|time)=\S+ |\d{4}-\d\d-\d\d[ T][\d:.,]+Z? ((\S+ )?\[\d+\] |P\d+ +)?)`)
@@ -110,7 +113,7 @@ var (
 )
 
 // Errors returns the few lines that best explain a failure, in their order and readable: the last ones of the highest
-// severity.
+// severity. If only systemd reports an error, the service's last line precedes it.
 func Errors(lines []string) []string {
 	type entry struct {
 		message  string
@@ -131,7 +134,32 @@ func Errors(lines []string) []string {
 		}
 	}
 	slices.Reverse(messages)
+	if worst == exit {
+		return append(findLastWords(lines, 1), messages[len(messages)-1])
+	}
 	return messages
+}
+
+// findLastWords returns the last lines that a service wrote before its last exit with an error code. Many programs
+// give such a line no severity. One that was killed, or could not be executed, has not explained itself.
+func findLastWords(lines []string, limit int) (words []string) {
+	hasExited := false
+	for _, line := range slices.Backward(lines) {
+		switch {
+		case len(words) == limit, hasExited && runBoundary.MatchString(line), !hasExited && isKill(line):
+			return words
+		case !hasExited:
+			hasExited = exitLine.MatchString(line)
+		case line != "" && !systemdLine.MatchString(line):
+			message, _ := parseLine(line)
+			words = slices.Insert(words, 0, cmp.Or(message, Clean(linePrefix.ReplaceAllString(line, ""))))
+		}
+	}
+	return words
+}
+
+func isKill(line string) bool {
+	return exitLine.MatchString(line) && !strings.Contains(line, "code=exited")
 }
 
 // parseLine returns a line's message and severity. Of etcd's JSON it keeps the message and the error.

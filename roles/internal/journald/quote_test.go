@@ -22,6 +22,15 @@ panic: failed to open database
 			"ERROR: [056]: unable to find primary"},
 		"killed": {"WARNING: slow\npatroni.service: Main process exited, code=killed, status=9/KILL",
 			"patroni.service: Main process exited, code=killed, status=9/KILL"},
+		"an error without a severity": {`Started exporter.service - Exporter.
+exporter: unknown flag --x
+exporter.service: Main process exited, code=exited, status=2/INVALIDARGUMENT
+exporter.service: Failed with result 'exit-code'.`,
+			"exporter: unknown flag --x|exporter.service: Main process exited, code=exited, status=2/INVALIDARGUMENT"},
+		"no line of an earlier run": {`ready
+Started a.service - A.
+a.service: Main process exited, code=exited, status=1/FAILURE`,
+			"a.service: Main process exited, code=exited, status=1/FAILURE"},
 		"only warnings":  {"INFO: no action\nWARNING: Loop time exceeded", "WARNING: Loop time exceeded"},
 		"the last three": {"ERROR: a\nERROR: b\nERROR: c\nERROR: d", "ERROR: b|ERROR: c|ERROR: d"},
 		"routine":        {"INFO: no action\n{\n{}", ""},
@@ -54,5 +63,19 @@ func TestLastFailureLeavesOutEarlierRuns(t *testing.T) {
 	}, "p.service")
 	if got := strings.Join(ExplainExit(last), "|"); got != `yaml.ScannerError: bad|in "/etc/p.yml", line 9` {
 		t.Error(got)
+	}
+}
+
+func TestTheServicesErrorOutlastsSystemdsLines(t *testing.T) {
+	const exit = "a.service: Main process exited, code=exited, status=1/FAILURE"
+	log := "Starting a.service - A...\ncannot parse line 3\n" + exit +
+		strings.Repeat("\na.service: Killing process 7 (a) with signal SIGKILL.", 5) + `
+a.service: Failed with result 'exit-code'.
+a.service: Scheduled restart job, restart counter is at 5.
+a.service: Start request repeated too quickly.
+a.service: Failed with result 'exit-code'.`
+	_, last := Deaths(strings.Split(log, "\n"), "a.service")
+	if got := strings.Join(ExplainExit(last), "|"); got != "cannot parse line 3|"+exit {
+		t.Errorf("quoted: %s", got)
 	}
 }
