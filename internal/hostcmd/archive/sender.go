@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -31,6 +32,7 @@ func (s sender) sendFile(file string) int {
 		return s.pushOrAccept(file)
 	}
 	if isHistory(file) {
+		s.forgetTimeline(file)
 		// After a failure, the asynchronous process must run too: it applies the queue's limit, and logs what it drops.
 		if code := s.pushHistory(file); code == 0 || stoppingSince() != 0 {
 			return code
@@ -50,6 +52,15 @@ func (s sender) sendFile(file string) int {
 		}
 	}
 	return s.pushOrAccept(file)
+}
+
+// forgetTimeline removes the spool's status files of a timeline that is new. They are about an earlier timeline of the
+// same number, and pgBackRest would report their segments as archived. At worst a segment is now sent twice.
+func (s sender) forgetTimeline(history string) {
+	stale, _ := filepath.Glob(s.statusDir() + strings.TrimSuffix(path.Base(history), ".history") + "*.ok")
+	for _, file := range stale {
+		_ = os.Remove(file) // pgBackRest may have removed it
+	}
 }
 
 // pushHistory archives a history file ahead of the queue. Until it is there, no restore finds the new timeline.

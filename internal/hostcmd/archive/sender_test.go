@@ -98,3 +98,17 @@ func TestQueueLimitAppliesBehindAHistoryFile(t *testing.T) {
 		t.Errorf("exit %d: %s", code, out)
 	}
 }
+
+func TestAReusedTimelineIsArchived(t *testing.T) {
+	s, segment := newLeaderWithDuplicates(t, 1), segmentName(2, 0, 7)
+	s.writeFile("duplicates", "")
+	s.writeFile("spool/archive/orders/out/"+segment+".ok", "") // from the first timeline of that number
+	for _, name := range []string{"00000002.history", segment} {
+		if out, code := s.runHelper("wal", "push", "pg_wal/"+name); code != 0 {
+			t.Fatal(out)
+		}
+	}
+	if archived := s.readFile("backup1"); !strings.Contains(archived, segment) {
+		t.Errorf("the repository has only:\n%s", archived)
+	}
+}
