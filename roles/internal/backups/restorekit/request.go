@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/base/spelling"
 	"github.com/pgrun/pgrun/internal/service/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/internal/timestamp"
 	"github.com/pgrun/pgrun/runner"
@@ -21,7 +22,8 @@ var (
 // Variables returns the variables for the target, the restoring host and the operator's consent.
 func Variables() []runner.Variable {
 	return append(Targets(),
-		runner.Variable{Name: "host", Form: "HOST", What: "the database host that restores if there is no leader"},
+		runner.Variable{Name: "host", Form: "HOST", What: "the database host that restores if there is no leader",
+			Valid: validHost},
 		runner.Variable{Name: "keep", Form: "leader", What: "leader, to delete the replicas' old data, for disks too " +
 			"small to hold both the old and the restored data",
 			Valid: AcceptOnly("leader", "leave the variable out to keep the old data on all hosts")},
@@ -132,4 +134,12 @@ func Targets() []runner.Variable {
 			"for a time target, pgrun finds it by default",
 			Valid: valid("a timeline; use its number, or \"latest\"", timelineForm.MatchString)},
 	}
+}
+
+func validHost(v *runner.View, name string) error {
+	if v.Has("postgres", name) {
+		return nil
+	}
+	return fmt.Errorf("%q is not a database host of cluster %s%s", name, v.Cluster,
+		spelling.DidYouMean(name, runner.Names(v.Group("postgres"))))
 }
