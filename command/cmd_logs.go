@@ -8,6 +8,7 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -79,7 +80,7 @@ func (p *program) runLogs(c *cli.Context) error {
 }
 
 func showLogs(ctx context.Context, hosts []logmerge.Host, o logmerge.Options, out *logmerge.Output) error {
-	ctx, stop := signal.NotifyContext(ctx, os.Interrupt)
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	result := make(chan error, 1)
 	go func() {

@@ -212,7 +212,7 @@ func (p *program) executePlan(ctx context.Context, plan *control.Plan, shown rep
 	stop := make(chan struct{})
 	ctx, release := handleSignals(ctx, stop, shown.Event)
 	defer release()
-	if code := showRun(ctx, plan, shown, stop, p.stderr); code != report.ExitOK {
+	if code := showRun(ctx, plan, recapWatcher{shown, &p.recap}, stop, p.stderr); code != report.ExitOK {
 		return exitCode(code)
 	}
 	return nil
@@ -222,12 +222,14 @@ func (p *program) executePlan(ctx context.Context, plan *control.Plan, shown rep
 func showRun(ctx context.Context, plan *control.Plan, shown report.Reporter, stop <-chan struct{},
 	stderr io.Writer) int {
 	summary := control.Run(ctx, plan, control.Operator{Report: shown.Event, Stop: stop})
-	shown.Event(summary.Recap())
+	recap, wouldChange := summary.Recap(), summary.Check && summary.Changed()
+	recap.ExitCode = new(report.ExitCode(summary.Kinds, wouldChange))
+	shown.Event(recap)
 	if err := shown.Close(); err != nil {
 		fmt.Fprintf(stderr, "pgrun: %v\n", err)
 		summary.Kinds[advice.KindInternal] = true
 	}
-	return report.ExitCode(summary.Kinds, summary.Check && summary.Changed())
+	return report.ExitCode(summary.Kinds, wouldChange)
 }
 
 // playbookOf loads the named playbook. For exec it builds one from the flags.

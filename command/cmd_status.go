@@ -45,8 +45,9 @@ takes no locks, so it also works during another run.
                            running and the costliest statements
       --output FORMAT      text, json or html. json: one line per cluster with
                            "ok" and "impact", then one line per fault (state:
-                           failed) and per fact. html: a self-contained page,
-                           which also shows what each repository can restore
+                           failed) and per fact; the recap last. html: a
+                           self-contained page, which also shows what each
+                           repository can restore
       --drift              also show the hosts that site.yml would change; this
                            takes as long as site.yml --check, and also needs
                            the passwords and the hosts' locks
@@ -146,6 +147,9 @@ func (p *program) withStatusPlan(c *cli.Context, actions []string, use func(*cli
 	}
 	if run.drift, err = p.prepareDriftCheck(c, run.options); err != nil {
 		return err
+	}
+	if p.recap.begin(); p.recap.isWanted && c.Command.Name != "logs" { // logs first prints what it has read
+		defer p.exitOnSignal()()
 	}
 	return use(c, run)
 }

@@ -251,7 +251,7 @@ func (p *program) showPlan(c *cli.Context, plan *control.Plan, book *playbooks.P
 	}
 	var events bytes.Buffer // a script expects one recap: the plan's only if no run follows
 	if isJSON {
-		reporters = append(reporters, report.JSON(&events))
+		reporters = append(reporters, recapWatcher{report.JSON(&events), &p.recap})
 	}
 	shown, err := withLogFile(c, reporters...)
 	if err != nil {

@@ -47,6 +47,7 @@ type program struct {
 	stdout, stderr *os.File
 
 	sudoPasswordOnce func() (config.Secret, error)
+	recap            recapState
 }
 
 // exitCode is an error that carries only an exit code, because its cause was already reported.
@@ -65,17 +66,17 @@ func (p *program) main(args []string) (code int) {
 		if r := recover(); r != nil {
 			fmt.Fprintf(p.stderr, "pgrun: internal error: %v\n%s", r, debug.Stack())
 			code = report.ExitInternal
+			p.printRecap(fmt.Errorf("internal error: %v", r), code)
 		}
 	}()
 	app := p.newApp()
+	p.recap.isWanted = printsEvents(app, args)
 	normalized, err := p.normalizeArgs(app, args)
 	if err == nil {
 		err = app.Run(normalized)
 	}
 	code = printError(p.stderr, err)
-	if err != nil && !errors.As(err, new(exitCode)) && printsEvents(app, args) {
-		p.printFailedRecap(err, code)
-	}
+	p.printRecap(err, code)
 	return code
 }
 

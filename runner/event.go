@@ -67,8 +67,10 @@ type Event struct {
 	// Cluster names the watched cluster when a monitor host reports a fault in it.
 	// `pgrun status --output json` sets it on every event.
 	Cluster string `json:"cluster,omitempty"`
-	// Figures are a report's measurements or a gauge's numbers: {"outage_ms": 21300, "lost": 0}.
-	Figures map[string]int64 `json:"figures,omitempty"`
+	// Figures, Fields and Lists are the [Values] of a fact or a report. Figures also has a gauge's numbers.
+	Figures map[string]int64    `json:"figures,omitempty"`
+	Fields  map[string]string   `json:"fields,omitempty"`
+	Lists   map[string][]string `json:"lists,omitempty"`
 
 	// Only a play event has these fields: the play's number, the number of plays in the run, the number of hosts in the
 	// play, and whether the hosts act one at a time.
@@ -80,9 +82,10 @@ type Event struct {
 	Title string `json:"title,omitempty"`
 
 	// Only a recap has these fields, except that a cluster event also has OK.
-	OK    *bool             `json:"ok,omitempty"`
-	Check *bool             `json:"check,omitempty"`
-	Hosts map[string]Counts `json:"hosts,omitempty"`
+	OK       *bool             `json:"ok,omitempty"`
+	Check    *bool             `json:"check,omitempty"`
+	Hosts    map[string]Counts `json:"hosts,omitempty"`
+	ExitCode *int              `json:"exit_code,omitempty"`
 }
 
 // Problem returns Why in parts.

@@ -19,7 +19,11 @@ import (
 // ShowPlan runs a plan in check mode, and closes the reporter.
 func ShowPlan(ctx context.Context, plan *control.Plan, shown report.Reporter) (control.Summary, error) {
 	summary := control.Run(ctx, plan.Preview(), control.Operator{Report: shown.Event, Stop: make(chan struct{})})
-	shown.Event(summary.Recap())
+	recap := summary.Recap()
+	if !summary.OK() { // no run follows
+		recap.ExitCode = new(report.ExitCode(summary.Kinds, false))
+	}
+	shown.Event(recap)
 	return summary, shown.Close()
 }
 
