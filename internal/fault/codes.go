@@ -18,6 +18,7 @@ const (
 	ProcedureUnfinished Code = "procedure-unfinished"
 	ClusterStopped      Code = "cluster-stopped"
 	ClusterFenced       Code = "cluster-fenced"
+	RotationUnfinished  Code = "ca-rotation-unfinished"
 )
 
 // Machines.

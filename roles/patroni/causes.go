@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/regexp"
@@ -147,6 +148,26 @@ func explainFailure(
 	}
 	return explainDelay(ctx, o, node, snapshot, work)
 }
+
+// blameEmptiedData rewords the symptoms of a member whose data vanished while it was the leader. The server's last
+// errors are then about files that no longer matter.
+func blameEmptiedData(ctx context.Context, o *runner.Observer, findings []runner.Finding) {
+	const logged = "released leader key voluntarily as data dir empty"
+	wasEmptied := sync.OnceValue(func() bool {
+		return strings.Contains(journald.FindLast(ctx, o, conf.Unit, time.Now().Add(-emptiedWindow), logged), logged)
+	})
+	cure := advice.Say("wait, and find out what has deleted the data; ").Add(journald.More(o.Host.Name, conf.Unit))
+	for i, f := range findings {
+		isSymptom := f.Code == fault.MemberDown || f.Code == fault.NotStreaming && f.Kind == runner.FaultSymptom
+		if isSymptom && f.Object == o.Host.Name && wasEmptied() {
+			findings[i] = f.Cure("the data directory of "+o.Host.Name+" was emptied, so Patroni clones it again", cure).
+				Explain("Patroni logged: %s.", logged)
+		}
+	}
+}
+
+// emptiedWindow is how long a loss of data explains a member that does not stream.
+const emptiedWindow = 5 * time.Minute
 
 // explainDelay describes a member that has logged no failure, and yet does not follow the leader.
 func explainDelay(

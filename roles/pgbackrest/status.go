@@ -30,9 +30,15 @@ func (r *Role) statusHost(v *runner.View) backupstatus.Host {
 	described := func(repositories []repository) (list []backupstatus.Repository) {
 		for _, p := range repositories {
 			gone := func(ctx context.Context, o *runner.Observer) error { return r.refuseVanished(ctx, o, o.View, p) }
-			list = append(list, backupstatus.Repository{
+			one := backupstatus.Repository{
 				Number: p.number, Name: p.stableName(), Title: p.String(), Host: p.host.Name, RefuseGone: gone,
-			})
+			}
+			if p.host.Name != "" {
+				one.Dir = r.Folder
+			} else if !p.s3 {
+				one.Dir = r.SharedFolder
+			}
+			list = append(list, one)
 		}
 		return list
 	}

@@ -46,10 +46,11 @@ func TestStrayTimeline(t *testing.T) {
 		s.Findings = slices.DeleteFunc(s.Findings, func(f runner.Finding) bool {
 			return strings.Contains(f.String(), "run `pgrun backup.yml`")
 		})
-		if reported := strings.Contains(strings.Join(roletest.Faults(s), ""),
+		faults := append(roletest.Causes(s), roletest.Faults(s)...)
+		if reported := strings.Contains(strings.Join(faults, ""),
 			"the archive has timeline 3, but the leader db1 is on timeline 2"); err != nil || reported != x.stray ||
-			len(roletest.Faults(s)) > 0 != x.stray {
-			t.Errorf("%s: %q, %v", x.name, roletest.Faults(s), err)
+			len(faults) > 0 != x.stray {
+			t.Errorf("%s: %q, %v", x.name, faults, err)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/status/observed"
 	"github.com/pgrun/pgrun/internal/status/record"
@@ -35,6 +37,8 @@ type watchedReader struct {
 	blinding error
 	// files are the other failures to read a file. Roles expect some, and explain them.
 	files []error
+	// rejection is what psql printed when this host's server first rejected a login.
+	rejection string
 }
 
 func (r *watchedReader) Lstat(ctx context.Context, path string) (*modules.Stat, error) {
@@ -54,8 +58,17 @@ func (r *watchedReader) ReadDir(ctx context.Context, path string) ([]string, err
 
 func (r *watchedReader) Query(ctx context.Context, c modules.Command) (*modules.Result, error) {
 	result, err := r.Reader.Query(ctx, c)
+	if exit, ran := errors.AsType[*modules.ExitError](err); ran && rejectedLogin.MatchString(exit.Stderr) {
+		r.mu.Lock()
+		r.rejection = cmp.Or(r.rejection, strings.Join(strings.Fields(exit.Stderr), " "))
+		r.mu.Unlock()
+	}
 	return result, r.noteIf(r.lacksMeans(err), err)
 }
+
+// rejectedLogin matches psql's error if a server on this host does not authenticate pgrun.
+var rejectedLogin = regexp.MustCompile(
+	`connection to server on socket .*(pg_hba\.conf|authentication failed|fe_sendauth|not permitted to log in)`)
 
 func (r *watchedReader) Get(ctx context.Context, request modules.Request) (*modules.Response, error) {
 	response, err := r.Reader.Get(ctx, request)
@@ -145,13 +158,22 @@ func (r *watchedReader) conclude(status *runner.Status, err error) []runner.Find
 	switch {
 	case r.blinding == nil && slices.ContainsFunc(r.files, func(failed error) bool { return errors.Is(err, failed) }):
 		return append(runner.AllFindings(*status, nil), r.describeUnread(err))
+	case r.blinding == nil && r.rejection != "" && len(findings) == 0: // the role has skipped what it could not query
+		return []runner.Finding{describeRejection(r.rejection)}
 	case r.blinding == nil, isDown && r.isRoot:
 		return findings
 	case isDown:
 		return keepKinds(findings, runner.FaultDown, runner.FaultNotInstalled)
 	}
-	*status = runner.Status{Facts: []runner.Fact{{Name: "state", Value: "unknown"}}}
+	*status = runner.Status{}
+	status.Add("state", "unknown")
 	return append(keepKinds(findings, runner.FaultNotInstalled), r.describeUnread(r.blinding))
+}
+
+func describeRejection(output string) runner.Finding {
+	f := runner.Finding{Code: fault.StateUnknown, Kind: runner.FaultUnknown}
+	return f.Cure("a login of pgrun is rejected, so some checks were not made",
+		advice.Say("to restore the rules of access, ").Run("site.yml")).Explain("%.300s", output)
 }
 
 func keepKinds(findings []runner.Finding, kinds ...runner.FaultKind) []runner.Finding {

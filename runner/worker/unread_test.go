@@ -128,3 +128,17 @@ func TestStoppedUnitStaysDown(t *testing.T) {
 		t.Errorf("findings: %+v", got)
 	}
 }
+
+func TestIgnoredRejectionIsNotHealthy(t *testing.T) {
+	const local = `psql: error: connection to server on socket "/run/postgresql/.s.PGSQL.5432" failed: FATAL:  `
+	for stderr, want := range map[string]int{
+		local + `pg_hba.conf rejects connection for host "[local]", user "postgres", database "app"`: 1,
+		local + `database "app" does not exist`:                                                      0,
+	} {
+		r := &watchedReader{Reader: failingReader{err: &modules.ExitError{Code: 2, Stderr: stderr}}, isRoot: true}
+		_ = failRead(t.Context(), r, "query")
+		if got := r.conclude(&runner.Status{}, nil); len(got) != want {
+			t.Errorf("%s: %+v", stderr, got)
+		}
+	}
+}

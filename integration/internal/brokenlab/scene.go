@@ -28,6 +28,7 @@ type scene struct {
 	writesPort, readsPort         client.Endpoint // of the balancer
 	acknowledged                  []int64
 	sessions                      sessions
+	strayTimeline                 string // as in the names of WAL files
 	deadHost                      *lab.Host
 	isHealed, mayWaitOut          bool
 }

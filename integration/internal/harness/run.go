@@ -33,6 +33,7 @@ type Event struct {
 	MS                                                int64
 	OK, Check                                         bool
 	Figures                                           map[string]int64
+	Fields                                            map[string]string
 	Hosts                                             map[string]Tally
 	Commands                                          []Command // of a fault's advice
 }

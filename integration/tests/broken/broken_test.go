@@ -51,3 +51,8 @@ func TestBrokenFailoversAndCrashes(t *testing.T) {
 	t.Parallel()
 	brokenlab.Check(t, brokenlab.Start(t, "broken-crashes"), brokenlab.Shares()[7])
 }
+
+func TestBrokenAfterIncidents(t *testing.T) {
+	t.Parallel()
+	brokenlab.CheckIncidents(t, "broken-incidents")
+}

@@ -5,9 +5,6 @@ package failover
 import (
 	"context"
 	"errors"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -74,7 +71,7 @@ func TestWatch(t *testing.T) {
 
 // startWithLoopDevice gives db1 a file system of its own for the data.
 func startWithLoopDevice(t *testing.T, name string) *cluster {
-	disk := attachLoopDevice(t)
+	disk := harness.AttachLoopDevice(t)
 	c := &cluster{Cluster: harness.StartLab(t, lab.Config{
 		Name: name, Ready: true, Extras: lab.Extras{Devices: []string{disk}},
 	})}
@@ -86,18 +83,6 @@ func startWithLoopDevice(t *testing.T, name string) *cluster {
 func (c *cluster) moveLeaderToLoopDevice(t *testing.T) {
 	c.settle(t)
 	c.run(t, "switchover.yml", "-e", "to=db1").Want(t, 0)
-}
-
-func attachLoopDevice(t *testing.T) string {
-	image := filepath.Join(t.TempDir(), "disk")
-	harness.WriteFile(t, image, "")
-	harness.Must(t, os.Truncate(image, 8<<30))
-	harness.RunCommand(t, "", "mkfs.ext4", "-q", image)
-	out, err := exec.Command("losetup", "--find", "--show", image).Output()
-	harness.Must(t, err)
-	device := strings.TrimSpace(string(out))
-	t.Cleanup(func() { _ = exec.Command("losetup", "--detach", device).Run() })
-	return device
 }
 
 // awaitRelease waits for a successor, which must have got the key early and for that reason.

@@ -34,6 +34,8 @@ func rotateCA(t *testing.T, c *harness.Cluster, dir, overlay string) {
 	harness.Must(t, p.Cmd.Process.Signal(syscall.SIGKILL))
 	p.Wait(t)
 	c.AwaitUnlocked(t)
+	harness.Run(t, append([]string{"status"}, args[1:]...)...).Want(t, harness.ExitRefused).
+		WantMentions(t, "ca-rotation-unfinished", "pgrun rotate-ca.yml")
 	reconnectPoolers(t, c, w)
 	harness.Run(t, append(args, harness.NoOutage)...).Want(t, 0).WantOutput(t, "the next CA has replaced the old one")
 	reconnectPoolers(t, c, w)
@@ -41,6 +43,7 @@ func rotateCA(t *testing.T, c *harness.Cluster, dir, overlay string) {
 	if w.Ledger.Errors > 0 {
 		t.Errorf("%d errors, the last %v", w.Ledger.Errors, w.Ledger.Last)
 	}
+	harness.Run(t, append([]string{"status"}, args[1:]...)...).Want(t, 0)
 	c.Site(t, "-i", overlay, "-i", next).WantUnchanged(t, len(c.Hosts))
 
 	for _, name := range []string{"%s.crt", "secrets/%s.key"} {

@@ -119,6 +119,8 @@ func listArchiveRules() table {
 		{codes(fault.ArchiveCommandChanged), isSameService, staleService()},
 		{gaps.with(fault.ArchivingFailed), isNamedSuspect, join(gaps, lateBackups())},
 		{lateBackups().with(fault.BackupDamaged, fault.ArchiveTimelineAhead), isNamedSuspect, lateBackups()},
+		{codes(fault.ArchiveTimelineAhead), sharesSuspect, replicaSymptoms().with(fault.StartFailed, fault.MemberDamaged,
+			fault.MemberRecovering, fault.ReplicaDiverged, fault.RepeatedCrashes)},
 		{codes(fault.BackupTimerStopped), isNamedSuspect, codes(fault.BackupOverdue, fault.BackupMissing)},
 	}
 }

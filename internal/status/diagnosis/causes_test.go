@@ -16,7 +16,7 @@ import (
 var standalone = codes(fault.Other, fault.FailoverImpossible, fault.UnattendedRunFailed, fault.CertificateExpiring,
 	fault.VersionsDiffer, fault.LocaleMissing, fault.MaintenanceScheduled, fault.UnknownMember, fault.SlotGap,
 	fault.MemoryReduced, fault.CommitsLost, fault.NoRepository, fault.MembersWithoutTLS,
-	fault.SlotNotPermanent,
+	fault.SlotNotPermanent, fault.RotationUnfinished,
 	fault.StandbySlotLost, fault.PoolerProcessMissing, fault.ImportSlotNearLimit,
 	fault.RestoreTestUnfinished, fault.RestoreLeftover, fault.PasswordExpiring, fault.CollationMismatch,
 	fault.ConfigurationDrift, fault.RecoveryConflicts, fault.ImportRollbackFailing, fault.ImportCopyDiffers,

@@ -76,29 +76,10 @@ func (h Host) checkTimelines(ctx context.Context, o *runner.Observer) (status ru
 		}
 	}
 	if leader, on := Leader(members); on > 0 && newestTimeline(info) > on {
-		f := runner.Finding{Code: fault.ArchiveTimelineAhead, Layer: runner.LayerArchive, Hinders: runner.Restore}
-		f.Harm = "a restore would follow another server's timeline"
-		newest := newestTimeline(info)
-		status.AddFindings(f.Cure(
-			fmt.Sprintf("the archive has timeline %d, but the leader %s is on timeline %d", newest, leader, on),
-			adviseOnStrayTimeline(o.Cluster, leader, members, newest)).
-			Explain("Another server was promoted. A member that starts follows the newest timeline and fails."))
+		stray := strayTimelines{leader: leader, current: on, newest: newestTimeline(info)}
+		status.AddFindings(stray.describe(o.View, members, h.Filled))
 	}
 	return status, nil
-}
-
-// adviseOnStrayTimeline returns how to get past a timeline that the leader is not on. A switchover needs a replica.
-func adviseOnStrayTimeline(cluster, leader string, members rest.Snapshot, timeline int) advice.Text {
-	for name, n := range members.Nodes {
-		if name != leader && n.Up() {
-			return advice.Say("do not restart any member yet; to start a newer timeline, ").
-				RunOn(leader, "sudo patronictl -c /etc/patroni/config.yml switchover")
-		}
-	}
-	// The next promotion reuses the number, and would take a segment for archived that has a status file.
-	return advice.Say(fmt.Sprintf("no replica runs that could start a newer timeline, so move the files %08X* out of "+
-		"archive/%s in the repository; on each database host, move them out of pg_wal, pg_wal/archive_status and "+
-		"/var/spool/pgbackrest/archive/%[2]s/out", timeline, cluster))
 }
 
 // newestTimeline returns the newest timeline that has a complete segment in the archive. It ignores timelines from

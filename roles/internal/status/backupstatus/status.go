@@ -43,6 +43,7 @@ type Repository struct {
 	Name   string // its backup host, "s3" or "folder"
 	Title  string
 	Host   string // its backup host, or ""
+	Dir    string // its directory on the hosts that back up to it, or "" for S3
 	// RefuseGone is called for an empty repository. It fails if the repository was initialized earlier.
 	RefuseGone func(context.Context, *runner.Observer) error
 }
