@@ -2,6 +2,8 @@ package runner
 
 import (
 	"encoding/json"
+	"strings"
+	"unicode"
 
 	"github.com/pgrun/pgrun/advice"
 )
@@ -35,15 +37,25 @@ type Note struct {
 }
 
 // Fact is a current property of a service, for example role = leader.
-type Fact struct{ Name, Value string }
+type Fact struct {
+	Name, Value string
+	Values      Values
+}
 
 // FactVersion is the name of the fact that holds a service's version.
 const FactVersion = "version"
 
-// Add appends a name and value to the status. It ignores an empty value.
+// Add appends a name and value to the status. It ignores an empty value. Scripts get the value as a field, under the
+// name in lower case and with underscores.
 func (s *Status) Add(name, value string) {
+	words := strings.FieldsFunc(strings.ToLower(name), func(c rune) bool { return !unicode.In(c, unicode.L, unicode.N) })
+	s.AddValues(name, value, Values{Fields: map[string]string{strings.Join(words, "_"): value}})
+}
+
+// AddValues is like Add, for a value that is worded for people, such as "1.5 MB".
+func (s *Status) AddValues(name, value string, values Values) {
 	if value != "" {
-		s.Facts = append(s.Facts, Fact{name, value})
+		s.Facts = append(s.Facts, Fact{name, value, values})
 	}
 }
 

@@ -93,8 +93,8 @@ type Engine interface {
 	Plan(what advice.Text, outage time.Duration)
 	// Report adds a line to the report at the end of the run.
 	Report(done advice.Text, outage time.Duration)
-	// Measured adds a line with machine-readable figures to that report.
-	Measured(done advice.Text, figures map[string]int64)
+	// ReportValues is like Report, with values for scripts.
+	ReportValues(done advice.Text, outage time.Duration, values Values)
 	// Sign asks for a certificate.
 	Sign(ctx context.Context, request SigningRequest) ([]byte, error)
 	// Reach asks the controller to open a new connection to this host.
@@ -178,7 +178,12 @@ func (t *Target) Advise(format string, args ...any) {
 
 // Measured adds a line to the report at the end of the run, with figures in machine-readable form.
 func (t *Target) Measured(done advice.Text, figures map[string]int64) {
-	t.engine.Measured(done, figures)
+	t.engine.ReportValues(done, 0, Values{Figures: figures})
+}
+
+// ReportValues is like Report, with the line's figures and labels in the form that scripts read.
+func (t *Target) ReportValues(done string, outage time.Duration, values Values) {
+	t.engine.ReportValues(advice.Say(done), outage, values)
 }
 
 // Warn shows a warning at the end of a successful run, for example about a step that was not done or a setting that

@@ -12,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/internal/packages/bundle/download"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -44,9 +45,13 @@ func (r *Role) downloadBundle(ctx context.Context, t *runner.Target) error {
 	if dropped := job.difference.Dropped; len(dropped) > 0 {
 		t.Warn("the bundle no longer lists these files, which were damaged or missing: %s", strings.Join(dropped, ", "))
 	}
-	t.Report(fmt.Sprintf("%s has %d packages (%d MB) for %s, from the source %s; %s lists them. To install from it: "+
-		"apt_repo: {source: bundle, path: %[1]s, from: %[5]s}",
-		c.Path, job.difference.Packages, job.difference.Size/1e6, c.System, job.info.Source, bundle.SumsFile), 0)
+	t.ReportValues(fmt.Sprintf("%s has %d packages (%d MB) for %s, from the source %s; %s lists them. "+
+		"To install from it: apt_repo: {source: bundle, path: %[1]s, from: %[5]s}",
+		c.Path, job.difference.Packages, job.difference.Size/1e6, c.System, job.info.Source, bundle.SumsFile), 0,
+		runner.Values{
+			Fields:  values.Fields{"path": c.Path},
+			Figures: values.Figures{"packages": int64(job.difference.Packages), "size_bytes": job.difference.Size},
+		})
 	return job.workspace.Remove()
 }
 

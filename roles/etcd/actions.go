@@ -19,6 +19,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/expiredca"
 	"github.com/pgrun/pgrun/roles/internal/state/regionstate"
 	"github.com/pgrun/pgrun/roles/internal/status/observe"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
@@ -131,8 +132,11 @@ func (m *member) statusFacts(ctx context.Context, o *runner.Observer) ([]runner.
 	if s.Leads() {
 		role = "leader"
 	}
-	return []runner.Fact{{Name: "role", Value: role},
-		{Name: "data", Value: fmt.Sprintf("%.1f of %.0f MB", float64(s.Size)/1e6, float64(m.quotaBytes())/1e6)}}, nil
+	var status runner.Status
+	status.Add("role", role)
+	status.AddValues("data", fmt.Sprintf("%.1f of %.0f MB", float64(s.Size)/1e6, float64(m.quotaBytes())/1e6),
+		runner.Values{Figures: values.Figures{"size_bytes": s.Size, "quota_bytes": m.quotaBytes()}})
+	return status.Facts, nil
 }
 
 // strikeAction kills the etcd leader for `pgrun drill --kill etcd`.

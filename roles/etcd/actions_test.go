@@ -67,7 +67,7 @@ func TestStatus(t *testing.T) {
 	look := func() string {
 		status, err := newInventory("").Action(t, "db3", Name, "status").Show(t.Context(), newInventory("").Observer(t, "db3",
 			Name, h))
-		return fmt.Sprint(status.Facts, append(roletest.Causes(status), roletest.Faults(status)...), err)
+		return fmt.Sprint(roletest.Facts(status), append(roletest.Causes(status), roletest.Faults(status)...), err)
 	}
 	if got := look(); got != "[{role leader} {data 0.0 of 8590 MB} {version 3.5.16}] [] <nil>" {
 		t.Error(got)

@@ -12,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/etcd/founding"
 	"github.com/pgrun/pgrun/roles/internal/removevars"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -145,8 +146,8 @@ func (r *Role) removeMember(ctx context.Context, t *runner.Target) error {
 	if err := t.Ensure(ctx, d.removeStep()); err != nil || t.Check {
 		return err
 	}
-	t.Report(fmt.Sprintf("%s is no longer a member of etcd; the members are %s", nameOf(d.departing),
-		strings.Join(d.remainingVoters(), ", ")), 0)
+	t.ReportValues(fmt.Sprintf("%s is no longer a member of etcd; the members are %s", nameOf(d.departing),
+		strings.Join(d.remainingVoters(), ", ")), 0, values.List("members", d.remainingVoters()))
 	if n := len(d.remainingVoters()); n%2 == 0 {
 		t.Warn("etcd has %d members now, of which %d may fail; with one more member, %d may fail", n, (n-1)/2,
 			n/2)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/drillkit"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/roles/internal/virtual"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -24,7 +25,10 @@ func (r *Role) statusFacts(ctx context.Context, o *runner.Observer) ([]runner.Fa
 	}
 	var facts []runner.Fact
 	for _, port := range r.listListeners(o.View) {
-		facts = append(facts, runner.Fact{Name: port.Name, Value: routedServers(port.Name, lines)})
+		servers, isFallback := listRouted(lines, port.Name)
+		facts = append(facts, runner.Fact{Name: port.Name, Value: routedServers(port.Name, lines), Values: runner.Values{
+			Figures: values.Figures{"fallback": values.Flag(isFallback)}, Lists: values.Lists{"servers": servers},
+		}})
 	}
 	return facts, nil
 }

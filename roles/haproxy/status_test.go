@@ -14,7 +14,7 @@ func TestStatus(t *testing.T) {
 	c, b := newCluster("", "", "", ""), newBalancer()
 	look := func() string {
 		s, err := c.Action(t, "lb1", "haproxy", "status").Show(t.Context(), c.Observer(t, "lb1", "haproxy", b))
-		return fmt.Sprint(s.Facts, roletest.Faults(s), err)
+		return fmt.Sprint(roletest.Facts(s), roletest.Faults(s), err)
 	}
 	if got := look(); !strings.Contains(got, "HAProxy is not installed: run `pgrun site.yml`") {
 		t.Error(got)

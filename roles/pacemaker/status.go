@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/roles/internal/virtual"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -57,7 +58,9 @@ func statusFacts(ctx context.Context, o *runner.Observer) ([]runner.Fact, error)
 		return list, err
 	}
 	now, err := queryState(ctx, o)
-	return append(list, runner.Fact{Name: "online", Value: strings.Join(now.onlineNodes(), " ")}), err
+	nodes := now.onlineNodes()
+	online := runner.Fact{Name: "online", Value: strings.Join(nodes, " "), Values: values.List("online", nodes)}
+	return append(list, online), err
 }
 
 // checkHealthy returns nil if clients can reach a balancer through the virtual IPs and the cluster can survive the loss

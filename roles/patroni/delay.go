@@ -16,6 +16,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/copyplan"
 	"github.com/pgrun/pgrun/roles/internal/psql"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -105,8 +106,10 @@ func (r *Role) delayStatus(
 	if err != nil {
 		return false, err
 	}
-	status.Add(details.FactDelay, duration.Setting(time.Duration(is.Delay)*time.Millisecond))
-	status.Add("replayed until", is.Until)
+	status.AddValues(details.FactDelay, duration.Setting(time.Duration(is.Delay)*time.Millisecond),
+		values.Figure("delay_ms", is.Delay))
+	until, _ := time.Parse(time.DateTime+"Z", is.Until) // it is empty before the first commit
+	status.AddValues("replayed until", is.Until, values.Field("replayed_until", values.FormatTime(until)))
 	status.AddFindings(replayFaults(is, o.Host, r.RecoveryMinApplyDelay, streams)...)
 	return !is.Starved, nil
 }

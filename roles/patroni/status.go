@@ -35,6 +35,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/status/serverlimits"
 	"github.com/pgrun/pgrun/roles/internal/status/sessions"
 	"github.com/pgrun/pgrun/roles/internal/status/unitstatus"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/roles/patroni/internal/sites"
 	"github.com/pgrun/pgrun/roles/patroni/internal/watch"
 	"github.com/pgrun/pgrun/runner"
@@ -177,6 +178,7 @@ func (r *Role) memberStatus(ctx context.Context, server *sessions.Server, node r
 	// Of equal findings the first is shown, and this member's own have the evidence.
 	status.AddFindings(slices.Concat(ofLag, explainLeadership(ctx, o, node, snapshot),
 		explainMemberDown(ctx, o, gate.Findings(snapshot)))...)
+	blameEmptiedData(ctx, o, status.Findings)
 	status.AddFindings(classifyStale(ofFiles, ofServer)...)
 	status.AddFindings(slices.Concat(ofServer, ofCollations.Findings)...)
 	status.Notes = append(status.Notes, server.ExaminePoolSuspects(ctx, logged.PoolSuspects)...)
@@ -224,16 +226,22 @@ func addFacts(status *runner.Status, host string, node rest.Node, snapshot rest.
 	own, _ := snapshot.Clusters[host].Member(host)
 	status.Add(details.FactRole, formatRole(node, own))
 	status.Add(details.FactState, cmp.Or(work.State(), stateOf(node, own)))
-	status.Add(details.FactLag, formatLag(host, node, snapshot))
+	if lag := findLag(host, node, snapshot); lag < 0 {
+		status.AddValues(details.FactLag, "-", runner.Values{})
+	} else {
+		status.AddValues(details.FactLag, fmt.Sprintf("%.1f MB", float64(lag)/1e6), values.Figure("lag_bytes", lag))
+	}
 	if node.Timeline > 0 {
-		status.Add("timeline", strconv.Itoa(node.Timeline))
+		status.AddValues("timeline", strconv.Itoa(node.Timeline), values.Figure("timeline", node.Timeline))
 	}
 	status.Add(details.FactPostgres, rest.VersionText(node.ServerVersion))
 	status.Add("Patroni", node.Patroni.Version)
 	if node.PendingRestart {
-		status.Add(details.FactRestartDue, strings.Join(append([]string{"yes"}, member.SortedNames(node.Reason)...), " "))
+		settings := member.SortedNames(node.Reason)
+		status.AddValues(details.FactRestartDue, strings.Join(append([]string{"yes"}, settings...), " "),
+			runner.Values{Figures: values.Figures{"restart_due": 1}, Lists: values.Lists{"settings": settings}})
 	}
-	status.Add("tags", strings.Join(tagsOn(node), " "))
+	status.AddValues("tags", strings.Join(tagsOn(node), " "), values.List("tags", tagsOn(node)))
 }
 
 // restoreFaults returns a fault if a restore is unfinished.
@@ -286,8 +294,8 @@ func staleFaults(ctx context.Context, o *runner.Observer, node rest.Node) ([]run
 	return append(faults, behind...), err
 }
 
-// formatLag returns the lag of replay. Patroni's own figure is that of received WAL.
-func formatLag(host string, n rest.Node, snapshot rest.Snapshot) string {
+// findLag returns the lag of replay, or -1 if there is none to tell. Patroni's own figure is that of received WAL.
+func findLag(host string, n rest.Node, snapshot rest.Snapshot) rest.Lag {
 	m, known := snapshot.Clusters[host].Member(host)
 	if replay, isLive := pggauge.ReplayOf(snapshot, host); isLive {
 		lag := rest.Lag(replay.Left())
@@ -296,10 +304,10 @@ func formatLag(host string, n rest.Node, snapshot rest.Snapshot) string {
 		}
 		m.Lag = lag
 	}
-	if !known || !n.Up() || n.HoldsLock() || m.Lag < 0 {
-		return "-"
+	if !known || !n.Up() || n.HoldsLock() {
+		return -1
 	}
-	return fmt.Sprintf("%.1f MB", float64(m.Lag)/1e6)
+	return m.Lag
 }
 
 func formatRole(n rest.Node, m rest.Member) string {

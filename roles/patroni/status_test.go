@@ -17,7 +17,7 @@ func TestStatus(t *testing.T) {
 	apply(t, c, "db1", m, false)
 	look := func(host string) string {
 		s, err := c.Action(t, host, "patroni", "status").Show(t.Context(), c.Observer(t, host, "patroni", m))
-		return fmt.Sprint(s.Facts, roletest.Faults(s), err)
+		return fmt.Sprint(roletest.Facts(s), roletest.Faults(s), err)
 	}
 	const leader = "[{role leader} {state running} {lag -} {timeline 1} {PostgreSQL 17.11} {Patroni 4.0.7}] [] <nil>"
 	const standby = "[{role standby} {state streaming} {lag 0.0 MB} {timeline 1} {PostgreSQL 17.11} {Patroni 4.0.7}] [] <nil>"
@@ -82,7 +82,7 @@ func TestStatusWithoutEtcd(t *testing.T) {
 	const want = "[{role replica} {state running} {lag -} {timeline 1} {PostgreSQL 17.11} {Patroni 4.0.7}] [Patroni on " +
 		"db2 cannot read etcd: Patroni has logged no error: pgrun knows no fix for this; `pgrun logs -l db2 --service " +
 		"patroni` shows more Patroni on db1, db2, db3 cannot read etcd: start the members of etcd that are down] <nil>"
-	if got := fmt.Sprint(s.Facts, roletest.Faults(s), err); got != want {
+	if got := fmt.Sprint(roletest.Facts(s), roletest.Faults(s), err); got != want {
 		t.Errorf("%s\nwant %s", got, want)
 	}
 }
@@ -108,7 +108,7 @@ func TestStatusOfLeftovers(t *testing.T) {
 		apply(t, in, "db1", m, false)
 		c.leave(m)
 		s, err := in.Action(t, "db1", "patroni", "status").Show(t.Context(), in.Observer(t, "db1", "patroni", m))
-		if got := fmt.Sprint(s.Facts, roletest.Faults(s)); err != nil || !strings.Contains(got, c.want) {
+		if got := fmt.Sprint(roletest.Facts(s), roletest.Faults(s)); err != nil || !strings.Contains(got, c.want) {
 			t.Errorf("%s: %v, %s", name, err, got)
 		}
 	}

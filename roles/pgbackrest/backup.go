@@ -123,7 +123,8 @@ func (r *Role) reportBackup(ctx context.Context, t *runner.Target, kind string) 
 	}
 	last, there := has.Last(0)
 	if there {
-		t.Report(fmt.Sprintf("%s backup %s of %s", last.Type, last.Label, repo.Size(last.Info.Size)), 0)
+		t.ReportValues(fmt.Sprintf("%s backup %s of %s", last.Type, last.Label, repo.Size(last.Info.Size)), 0,
+			backupstatus.ValuesOf(last))
 	}
 	if last.Error {
 		damage := backupstatus.DescribeDamage(ctx, t.Observer, has, last)

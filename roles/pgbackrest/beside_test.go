@@ -193,7 +193,7 @@ func TestStatusOfTheCopy(t *testing.T) {
 		h.PutDir(copyFolder, modules.Attributes{Owner: "postgres", Group: "postgres", Mode: 0o700})
 		h.Put("/etc/systemd/system/"+copyUnit, "Description=Copy of orders: 2026-12-21T14:05:00Z\n")
 		s, err := c.Action(t, "backup1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "backup1", "pgbackrest", h))
-		if err != nil || s.Facts[len(s.Facts)-1] != (runner.Fact{Name: "copy", Value: "2026-12-21T14:05:00Z"}) {
+		if err != nil || s.Facts[len(s.Facts)-1].Values.Fields["copy"] != "2026-12-21T14:05:00Z" {
 			t.Errorf("%s: %v, %v", x.state, s.Facts, err)
 		}
 		if got := strings.Join(roletest.Faults(s), "\n"); !strings.Contains(got, x.fault) || (got == "") != (x.fault == "") {

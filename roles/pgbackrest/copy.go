@@ -24,6 +24,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
 	"github.com/pgrun/pgrun/roles/internal/seam"
 	"github.com/pgrun/pgrun/roles/internal/status/backupstatus"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -196,11 +197,13 @@ func (r *Role) reportCopy(ctx context.Context, t *runner.Target, c restorekit.Co
 			"To read them, delete the copy and make a new one with a target before "+
 			"that command", strings.Join(state.Invalid, ", "))
 	}
-	last := "none since the backup " + c.From.Label
+	last, fields := "none since the backup "+c.From.Label, values.Fields{"backup_label": c.From.Label}
 	if state.Newest != nil {
 		last = state.Newest.UTC().Format(time.RFC3339Nano)
+		fields["last_transaction"] = last
 	}
-	t.Report(fmt.Sprintf("a copy of the cluster is running: %s; last transaction: %s", c.Moment, last), 0)
+	t.ReportValues(fmt.Sprintf("a copy of the cluster is running: %s; last transaction: %s", c.Moment, last), 0,
+		runner.Values{Fields: fields})
 	leader := restorekit.FindLeader(ctx, pki.FolderOf(t.View).Reader(t), t.View)
 	for _, line := range r.tableRestoreCommands(t, major, leader) {
 		t.Report(line, 0)

@@ -17,6 +17,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/locales"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/status/backupstatus"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -150,8 +151,13 @@ func (r *Role) reportRestoreTest(ctx context.Context, t *runner.Target) error {
 	if last.Before != nil {
 		rows += fmt.Sprintf(" (%+d since the previous restore test)", last.Rows-*last.Before)
 	}
-	t.Report(fmt.Sprintf("the backup %s is good: restored in %s; last transaction: %s; tables: %d; rows: %s",
-		last.Label, time.Duration(last.Seconds)*time.Second, newest, last.Tables, rows), 0)
+	t.ReportValues(fmt.Sprintf("the backup %s is good: restored in %s; last transaction: %s; tables: %d; rows: %s",
+		last.Label, time.Duration(last.Seconds)*time.Second, newest, last.Tables, rows), 0, runner.Values{
+		Fields: values.Fields{"backup_label": last.Label, "last_transaction": values.FormatTime(time.Unix(last.Newest, 0))},
+		Figures: values.Figures{
+			"restore_ms": 1000 * last.Seconds, "tables": last.Tables, "rows": last.Rows,
+		},
+	})
 	if len(last.Shrunk) > 0 {
 		t.Warn("tables have lost more than half of their rows since the previous restore test: %s. If the rows were "+
 			"deleted by mistake, recover them with restore-copy.yml", strings.Join(last.Shrunk, ", "))

@@ -59,7 +59,7 @@ func TestStatusOfRestoreTest(t *testing.T) {
 			h.Put("/var/lib/pgbackrest/trial.json", x.report)
 		}
 		s, err := c.Action(t, "backup1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "backup1", "pgbackrest", h))
-		got, fault := fmt.Sprint(s.Facts), strings.Join(roletest.Faults(s), "")
+		got, fault := fmt.Sprint(roletest.Facts(s)), strings.Join(roletest.Faults(s), "")
 		if err != nil || !strings.Contains(got, x.fact) || !strings.HasPrefix(fault, x.fault) ||
 			x.fault == "" && fault != "" {
 			t.Errorf("%s, %s: %s, %s, %v", x.report, x.state, got, fault, err)
@@ -94,7 +94,7 @@ func TestStatusWithoutService(t *testing.T) {
 	h.Say(full, "pgbackrest", "info")
 	s, err := c.Action(t, "db1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "db1", "pgbackrest", h))
 	const want = "[{last backup 2026-12-21 01:00Z, full} {restorable since 2026-12-21 01:00Z} {size 32 MB} {version 2.55.1}] [] <nil>"
-	if got := fmt.Sprint(s.Facts, roletest.Faults(s), err); got != want {
+	if got := fmt.Sprint(roletest.Facts(s), roletest.Faults(s), err); got != want {
 		t.Errorf("%s\nwant %s", got, want)
 	}
 }

@@ -217,7 +217,7 @@ func TestStatusOfAPooler(t *testing.T) {
 	}, "/usr/lib/postgresql/17/bin/psql")
 	look := func() string {
 		s, err := c.Action(t, "lb1", "pgbouncer", "status").Show(t.Context(), c.Observer(t, "lb1", "pgbouncer", h))
-		return fmt.Sprint(s.Facts, append(roletest.Causes(s), roletest.Faults(s)...), err)
+		return fmt.Sprint(roletest.Facts(s), append(roletest.Causes(s), roletest.Faults(s)...), err)
 	}
 	if got := look(); got != "[{clients 5} {waiting 2} {version 1.24.1}] [] <nil>" {
 		t.Error(got)

@@ -76,7 +76,7 @@ func TestStatusOfSeveralProcesses(t *testing.T) {
 	}, psql)
 	look := func() string {
 		s, err := c.Action(t, "lb1", "pgbouncer", "status").Show(t.Context(), c.Observer(t, "lb1", "pgbouncer", h))
-		return fmt.Sprint(s.Facts, append(roletest.Causes(s), roletest.Faults(s)...), err)
+		return fmt.Sprint(roletest.Facts(s), append(roletest.Causes(s), roletest.Faults(s)...), err)
 	}
 	if got := look(); got != "[{clients 10} {waiting 3} {version 1.24.1}] [] <nil>" {
 		t.Error(got)

@@ -21,6 +21,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/status/logfaults"
 	"github.com/pgrun/pgrun/roles/internal/status/observe"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -67,7 +68,8 @@ func (r *Role) statusFacts(ctx context.Context, o *runner.Observer) ([]runner.Fa
 		active, waiting = active+number(pool["cl_active"]), waiting+number(pool["cl_waiting"])
 	}
 	return []runner.Fact{
-		{Name: details.FactClients, Value: strconv.Itoa(active + waiting)}, {Name: "waiting", Value: strconv.Itoa(waiting)},
+		{Name: details.FactClients, Value: strconv.Itoa(active + waiting), Values: values.Figure("clients", active+waiting)},
+		{Name: "waiting", Value: strconv.Itoa(waiting), Values: values.Figure("waiting", waiting)},
 	}, nil
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/base/escape"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/internal/guard/plaintext"
 	"github.com/pgrun/pgrun/internal/service/alerts"
@@ -20,6 +21,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/packaged"
 	"github.com/pgrun/pgrun/roles/internal/status/unitstatus"
 	"github.com/pgrun/pgrun/roles/internal/textfiles"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -201,8 +203,11 @@ func (r *Role) addPrometheusStatus(ctx context.Context, o *runner.Observer, stat
 	}
 	firing, err := r.firingAlerts(ctx, o)
 	count, faults := countTargets(o.Cluster, targets[o.Cluster])
-	status.Add("targets", count)
-	status.Add("alerts", fmt.Sprint(len(firing[o.Cluster])))
+	down := lists.Count(targets[o.Cluster], sample.isDown)
+	status.AddValues("targets", count, runner.Values{
+		Figures: values.Figures{"targets": int64(len(targets[o.Cluster])), "targets_down": int64(down)},
+	})
+	status.AddValues("alerts", fmt.Sprint(len(firing[o.Cluster])), values.Figure("alerts", len(firing[o.Cluster])))
 	for _, f := range faults {
 		f.Settles, f.Hosts = nextScrape, runner.Names(o.Peers())
 		status.AddFindings(f)
@@ -221,7 +226,8 @@ func (r *Role) addPrometheusStatus(ctx context.Context, o *runner.Observer, stat
 			status.OtherFindings[c.Name] = slices.Concat(faults, firing[c.Name])
 		}
 	}
-	status.Add("also watches", strings.Join(others, ", "))
+	names := lists.Map(o.Watch.Clusters, func(c runner.Watched) string { return c.Name })
+	status.AddValues("also watches", strings.Join(others, ", "), values.List("clusters", names))
 	return err
 }
 

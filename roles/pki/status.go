@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/internal/service/naming"
 	"github.com/pgrun/pgrun/internal/status/details"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -38,7 +39,28 @@ func (r *Role) runChecks(ctx context.Context, t *runner.Target) error {
 func (r *Role) showStatus(ctx context.Context, o *runner.Observer) (runner.Status, error) {
 	s, err := certificateStatus(ctx, o)
 	s.AddFindings(append(r.findOpenEtcd(o.View), findUnfinishedMove(ctx, o)...)...)
+	s.AddFindings(r.findUnfinishedRotation(ctx, o)...)
 	return s, err
+}
+
+// findUnfinishedRotation reports a host that has got the next CA from rotate-ca.yml, and still trusts another.
+func (r *Role) findUnfinishedRotation(ctx context.Context, o *runner.Observer) []runner.Finding {
+	next, _ := parseCertificates(string(r.NextCertificate))
+	if len(next) == 0 {
+		return nil
+	}
+	_, trusted, _ := readTrustedCAs(ctx, o.View, o) // findMissingFiles reports it
+	current, _ := parseCertificates(string(r.CACertificate))
+	hasBegun := slices.ContainsFunc(trusted, next[0].Equal) && !slices.ContainsFunc(current, next[0].Equal)
+	trustsOld := slices.ContainsFunc(trusted, func(ca *x509.Certificate) bool {
+		return !slices.ContainsFunc(next, ca.Equal)
+	})
+	if !trustsOld || !hasBegun && !exists(ctx, o, FolderOf(o.View).Certificate("next")) {
+		return nil
+	}
+	f := runner.Finding{Code: fault.RotationUnfinished, Kind: runner.FaultCause}
+	return []runner.Finding{f.Cure("the replacement of the CA is unfinished, so the old CA is still trusted",
+		advice.Say("unless it is running now, ").Run("rotate-ca.yml"))}
 }
 
 // certificateStatus reports how many certificates this host has and which expires first. A certificate that is overdue
@@ -66,9 +88,10 @@ func certificateStatus(ctx context.Context, o *runner.Observer) (runner.Status, 
 	}
 	if len(expiries) > 0 {
 		first := slices.MinFunc(expiries, func(a, b expiry) int { return a.at.Compare(b.at) })
-		s.Add("certificates", strconv.Itoa(len(expiries)))
-		s.Add(details.FactValidUntil, first.at.Format(time.DateOnly))
-		s.Add("first to end", first.purpose)
+		s.AddValues("certificates", strconv.Itoa(len(expiries)), values.Figure("certificates", len(expiries)))
+		s.AddValues(details.FactValidUntil, first.at.Format(time.DateOnly),
+			values.Field("valid_until", values.FormatTime(first.at)))
+		s.AddValues("first to end", first.purpose, values.Field("first_to_expire", first.purpose))
 	}
 	return s, nil
 }

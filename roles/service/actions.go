@@ -11,6 +11,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/packaged"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -225,7 +226,7 @@ func (s Service) runUpgrade(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	t.Report(s.Title+" "+versions.FromTo(before, after), 0)
+	t.ReportValues(s.Title+" "+versions.FromTo(before, after), 0, values.Versions(before, after))
 	return nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/pgrun/pgrun/internal/status/details"
 	"github.com/pgrun/pgrun/roles/internal/status/observe"
 	"github.com/pgrun/pgrun/roles/internal/status/unitstatus"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -70,7 +71,7 @@ func (s Service) describeRunning(ctx context.Context, o *runner.Observer, status
 	if err != nil {
 		return err
 	}
-	status.Add(details.FactRestartDue, due)
+	status.AddValues(details.FactRestartDue, due, values.Figure("restart_due", 1))
 	if err := s.addLeftovers(ctx, o, status); err != nil {
 		return err
 	}

@@ -18,7 +18,7 @@ import (
 func (r *run) forwardEvent(host, play string, e runner.Event) {
 	e.Host, e.Play = host, play
 	e.OK, e.Check, e.Hosts, e.Failure = nil, nil, nil, sanitizeFailure(e.Failure)
-	e.Number, e.Of, e.On, e.OneByOne = 0, 0, 0, false
+	e.Number, e.Of, e.On, e.OneByOne, e.ExitCode = 0, 0, 0, false, nil
 	e.Effect, e.Impact, e.Change, e.Title = false, runner.Impact{}, runner.KeyChange{}, ""
 	if e.Event != runner.EventRecord {
 		e.Record = runner.Record{}
@@ -33,6 +33,8 @@ func (r *run) forwardEvent(host, play string, e runner.Event) {
 	}
 	e.Finding = sanitizeFinding(e.Finding, r.options.Verbosity > 0)
 	maps.DeleteFunc(e.Figures, func(name string, _ int64) bool { return !figureName.MatchString(name) })
+	maps.DeleteFunc(e.Fields, func(name, _ string) bool { return !figureName.MatchString(name) })
+	maps.DeleteFunc(e.Lists, func(name string, _ []string) bool { return !figureName.MatchString(name) })
 	switch e.Event {
 	case runner.EventStep, runner.EventStart, runner.EventNote, runner.EventWarning, runner.EventReport, runner.EventPlan,
 		runner.EventStatus, runner.EventRecord:
@@ -64,7 +66,7 @@ func (r *run) noteEvent(host string, e runner.Event) {
 	}
 }
 
-// figureName matches valid names in Event.Figures.
+// figureName matches valid names in runner.Values.
 var figureName = regexp.MustCompile(`^[a-z0-9_]{1,40}$`)
 
 func (r *run) countStep(host string, e runner.Event) {

@@ -95,8 +95,8 @@ func (s *replyValidator) isSignOfLife(r *wire.Reply) bool {
 }
 
 func (s *replyValidator) validateEvent(e *runner.Event) error {
-	if len(e.Figures) > maxFigures {
-		return protocolError("a report with %d figures", len(e.Figures))
+	if n := len(e.Figures) + len(e.Fields) + len(e.Lists); n > maxFigures {
+		return protocolError("a report with %d figures", n)
 	}
 	switch e.Event {
 	case runner.EventStep:

@@ -16,3 +16,11 @@ func listTexts(s runner.Status, isCause bool) (texts []string) {
 	}
 	return texts
 }
+
+// Facts returns each fact of a status as people see it: "{name value}".
+func Facts(s runner.Status) (facts []string) {
+	for _, f := range s.Facts {
+		facts = append(facts, "{"+f.Name+" "+f.Value+"}")
+	}
+	return facts
+}

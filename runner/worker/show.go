@@ -127,7 +127,7 @@ func (s *session) reportStatus(ctx context.Context, a wire.Action, action runner
 	event := runner.Event{Event: runner.EventStatus, Role: a.Role, Action: a.Name}
 	for _, fact := range status.Facts {
 		event.Step, event.Why = fact.Name, fact.Value
-		s.engine.Tell(event)
+		s.engine.Tell(event.WithValues(fact.Values))
 	}
 	for _, note := range status.Notes {
 		s.engine.Tell(runner.Event{

@@ -103,7 +103,7 @@ func (e *Engine) Tell(event runner.Event) {
 	event.Label.Reason = keepHead(e.Settings.hideInLabel(e.Masked(event.Label.Reason)), wire.MaxWhy)
 	event.Finding = e.maskFinding(event.Finding)
 	event.Record = record.MapStrings(event.Record, e.Masked)
-	e.Send(event)
+	e.Send(record.MapFields(event, func(value string) string { return keepHead(e.Masked(value), wire.MaxStep) }))
 }
 
 func (e *Engine) maskFinding(f runner.Finding) runner.Finding {

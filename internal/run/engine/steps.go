@@ -104,8 +104,8 @@ func (s *steps) Report(done advice.Text, outage time.Duration) {
 	s.sendEvent(runner.Event{Event: runner.EventReport, MS: outage.Milliseconds()}.Saying(done))
 }
 
-func (s *steps) Measured(done advice.Text, figures map[string]int64) {
-	s.sendEvent(runner.Event{Event: runner.EventReport, Figures: figures}.Saying(done))
+func (s *steps) ReportValues(done advice.Text, outage time.Duration, values runner.Values) {
+	s.sendEvent(runner.Event{Event: runner.EventReport, MS: outage.Milliseconds()}.Saying(done).WithValues(values))
 }
 
 // Ensure checks a module and applies its change.

@@ -34,7 +34,7 @@ func Clean(e runner.Event) runner.Event {
 		f.Problem, f.Output, f.Argv = cleanProblem(f.Problem), cleanText(f.Output), cleanAll(f.Argv)
 		e.Failure = &f
 	}
-	return e
+	return record.MapFields(e, cleanLine)
 }
 
 func cleanProblem(p advice.Problem) advice.Problem {

@@ -75,7 +75,7 @@ func readStatus(t *testing.T, role string, h *fake.Host) string {
 	o := c.Observer(t, "db1", role, h)
 	o.Facts.Kernel, o.Facts.Container = "6.1.0-9-amd64", false
 	status, err := c.Action(t, "db1", role, "status").Show(t.Context(), o) // the host is incomplete, so parts fail
-	return fmt.Sprint(status.Facts, status.Notes, err)
+	return fmt.Sprint(roletest.Facts(status), status.Notes, err)
 }
 
 func TestStatusShowsTheAlertsThatAreNoFaults(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/tools"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -67,7 +68,8 @@ func (t Told) drainAndMove(ctx context.Context, h modules.Host, target *runner.T
 	if err := t.withHandover(ctx, h, Others(target.View), stopped.start); err != nil {
 		return err
 	}
-	target.Report(fmt.Sprintf("handed over %s; client sessions closed: %d", t, open), 0)
+	target.ReportValues(fmt.Sprintf("handed over %s; client sessions closed: %d", t, open), 0,
+		values.Figure("sessions_closed", open))
 	return nil
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/pgrun/pgrun/internal/status/record"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/program"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -89,9 +90,9 @@ func Facts(ctx context.Context, o *runner.Observer) ([]runner.Fact, error) {
 	published, _ := Of(o.Host)
 	holds, err := published.Holds(ctx, o)
 	if err != nil || !holds {
-		return []runner.Fact{{Name: "holds", Value: "-"}}, err
+		return []runner.Fact{{Name: "holds", Value: "-", Values: values.Figure("holds", 0)}}, err
 	}
-	return []runner.Fact{{Name: "holds", Value: published.String()}}, nil
+	return []runner.Fact{{Name: "holds", Value: published.String(), Values: values.Figure("holds", 1)}}, nil
 }
 
 // Observe tells the diagnosis whether clients arrive at this balancer.

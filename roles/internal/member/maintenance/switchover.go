@@ -12,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/patroni/health"
 	"github.com/pgrun/pgrun/roles/internal/state/restorestate"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -92,7 +93,7 @@ func (w Work) handOver(ctx context.Context, t *runner.Target, out *outage.Outage
 			return err
 		}
 		out.Successor = ""
-		out.Report(t, "handed over to "+successor)
+		out.ReportFields(t, "handed over to "+successor, values.Fields{"leader": successor})
 	}
 	return nil
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member/outage"
 	"github.com/pgrun/pgrun/roles/internal/patroni/health"
 	"github.com/pgrun/pgrun/roles/internal/postgres/pgserver"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -93,7 +94,9 @@ func (w Work) runUpgrade(ctx context.Context, t *runner.Target, out *outage.Outa
 	if err != nil {
 		return err
 	}
-	out.Report(t, describeUpgrade(before.node, after))
+	out.ReportFields(t, describeUpgrade(before.node, after), values.Fields{
+		"from_version": rest.VersionText(before.node.ServerVersion), "to_version": rest.VersionText(after.ServerVersion),
+	})
 	return nil
 }
 

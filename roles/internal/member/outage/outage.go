@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -19,6 +20,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/patroni/probe"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -53,7 +55,15 @@ func Watched(m member.Member, work Work) func(context.Context, *runner.Target) e
 }
 
 // Report reports what was done, and how long clients could not write.
-func (out *Outage) Report(t *runner.Target, done string) {
+func (out *Outage) Report(t *runner.Target, done string) { out.ReportFields(t, done, nil) }
+
+// ReportFields is like Report, with more fields for scripts.
+func (out *Outage) ReportFields(t *runner.Target, done string, more values.Fields) {
+	fields := values.Fields{}
+	maps.Copy(fields, more)
+	if t.Has("postgres", out.Successor) {
+		fields["leader"] = out.Successor
+	}
 	if t.Check {
 		return
 	}
@@ -70,7 +80,7 @@ func (out *Outage) Report(t *runner.Target, done string) {
 	if len(out.Unwatched) > 0 {
 		done += " (writes were not watched through " + strings.Join(out.Unwatched, ", ") + ")"
 	}
-	t.Report(done, out.Longest)
+	t.ReportValues(done, out.Longest, runner.Values{Fields: fields})
 }
 
 // TellPlan reports in check mode what clients would notice, including those that read from a replica.

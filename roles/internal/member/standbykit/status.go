@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/status/observe"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -130,11 +131,12 @@ func Status(ctx context.Context, o *runner.Observer, node rest.Node, status *run
 		return err
 	}
 	status.Add(details.FactFollows, PartnerName(o.View))
-	lag := "unknown"
+	lag, figures := "unknown", runner.Values{}
 	if _, hasWriter := source.Writer(); hasWriter || replay.Streams {
-		lag = fmt.Sprintf("%.1f MB", float64(replay.lagBytes(source))/1e6)
+		bytes := replay.lagBytes(source)
+		lag, figures = fmt.Sprintf("%.1f MB", float64(bytes)/1e6), values.Figure("source_lag_bytes", bytes)
 	}
-	status.Add(details.FactBehind, lag)
+	status.AddValues(details.FactBehind, lag, figures)
 	replay.addLag(ctx, o, source, status)
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
@@ -21,6 +22,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
 	"github.com/pgrun/pgrun/roles/internal/state/importstate"
 	"github.com/pgrun/pgrun/roles/internal/status/backupstatus"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -102,8 +104,8 @@ func (h Host) Expire(ctx context.Context, t *runner.Target) error {
 		case r.label != "":
 			t.Warn("%s has no backup %s, so nothing is deleted there", p.Title, r.label)
 		default:
-			t.Report(fmt.Sprintf("nothing to delete in %s; full backups: %d", p.Title,
-				len(retention.FilterBackups(p.kept, retention.IsFull))), 0)
+			t.ReportValues(fmt.Sprintf("nothing to delete in %s; full backups: %d", p.Title,
+				len(retention.FilterBackups(p.kept, retention.IsFull))), 0, p.listValues(0))
 		}
 	}
 	return nil
@@ -242,7 +244,7 @@ func (p plan) apply(ctx context.Context, t *runner.Target, r request) error {
 	if t.Check {
 		verb = "would delete"
 	}
-	t.Report(fmt.Sprintf("%s %s: about %s with their WAL", verb, labels, repo.Size(size)), 0)
+	t.ReportValues(fmt.Sprintf("%s %s: about %s with their WAL", verb, labels, repo.Size(size)), 0, p.listValues(size))
 	t.Report(p.describeRest(), 0)
 	return nil
 }
@@ -304,4 +306,12 @@ func (p plan) verify(ctx context.Context, o *runner.Observer) error {
 			formatTime(lost[0].From), formatTime(lost[0].Until)), "run `pgrun backup.yml -e type=full`")
 	}
 	return nil
+}
+
+func (p plan) listValues(freed int64) runner.Values {
+	label := func(b repo.Backup) string { return b.Label }
+	return runner.Values{
+		Fields: values.Fields{"repository": p.Name}, Figures: values.Figures{"freed_bytes": freed},
+		Lists: values.Lists{"deleted": lists.Map(p.deleted, label), "kept": lists.Map(p.kept, label)},
+	}
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member/patronikit"
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/program"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -191,6 +192,7 @@ func (f Failover) awaitPromotion(ctx context.Context, t *runner.Target, former, 
 	if wanted != "" && successor != wanted {
 		t.Warn("%s was promoted instead of %s, since it had more WAL", successor, wanted)
 	}
-	t.Report(fmt.Sprintf("%s has taken over from %s", successor, former), 0)
+	t.ReportValues(fmt.Sprintf("%s has taken over from %s", successor, former), 0,
+		runner.Values{Fields: values.Fields{"leader": successor, "former_leader": former}})
 	return nil
 }

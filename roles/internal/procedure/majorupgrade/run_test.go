@@ -48,7 +48,9 @@ func (r relay) Plan(text advice.Text, outage time.Duration) {
 	r.run.outage = max(r.run.outage, outage)
 	r.Report(text, 0)
 }
-func (r relay) Measured(text advice.Text, _ map[string]int64) { r.Report(text, 0) }
+func (r relay) ReportValues(text advice.Text, gap time.Duration, _ runner.Values) {
+	r.Report(text, gap)
+}
 
 func (r relay) EndRun()              { r.run.ended = true }
 func (r relay) Offer(files []string) { r.run.offered = files }

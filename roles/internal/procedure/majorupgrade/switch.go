@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/state/upgradestate"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -111,7 +112,8 @@ func (j *job) measureOutage(ctx context.Context, h modules.Host) error {
 		j.Warn("PostgreSQL %d is running as the primary, but %v", j.plan.To, err)
 		return nil
 	}
-	j.Report(fmt.Sprintf("upgraded PostgreSQL from %d to %d", j.plan.From, j.plan.To), time.Since(j.plan.Stopped))
+	j.ReportValues(fmt.Sprintf("upgraded PostgreSQL from %d to %d", j.plan.From, j.plan.To), time.Since(j.plan.Stopped),
+		values.Versions(fmt.Sprint(j.plan.From), fmt.Sprint(j.plan.To)))
 	return nil
 }
 

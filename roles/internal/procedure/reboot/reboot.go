@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/etcd/turn"
 	"github.com/pgrun/pgrun/roles/internal/journald"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -249,7 +250,7 @@ func (w Work) finishReboot(ctx context.Context, t *runner.Target) error {
 	if s.Kernel != t.Facts.Kernel {
 		done += ", kernel " + s.Kernel + " -> " + t.Facts.Kernel
 	}
-	t.Report(done, 0)
+	t.ReportValues(done, 0, runner.Values{Fields: values.Fields{"kernel": t.Facts.Kernel, "former_kernel": s.Kernel}})
 	s.Back = true
 	return t.Ensure(ctx, modules.Always("record the reboot",
 		modules.Change{

@@ -22,6 +22,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/state/rebuildstate"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -135,7 +136,8 @@ func (b Rebuild) startLeader(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	withData := slices.DeleteFunc(positions, func(p position) bool { return p.System == "" })
-	t.Report(fmt.Sprintf("%s is the leader, since it had the newest WAL: %s", chosen.Host, describe(withData)), 0)
+	t.ReportValues(fmt.Sprintf("%s is the leader, since it had the newest WAL: %s", chosen.Host, describe(withData)), 0,
+		values.Field("leader", chosen.Host))
 	return t.Ensure(ctx, procedure.SaveState("the state of the rebuild", func(ctx context.Context, h modules.Host) error {
 		return putJSON(ctx, lostquorum.Etcd(t.Observer, h.Send), rebuildstate.ProgressKey(t.View),
 			rebuildstate.Progress{Leader: chosen.Host, HasStarted: true})

@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/member/settings"
 	"github.com/pgrun/pgrun/roles/internal/member/standbykit"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
+	"github.com/pgrun/pgrun/roles/internal/values"
 )
 
 // replayTimeout is how long the replay of the last WAL may stand still. No cluster accepts writes meanwhile.
@@ -139,14 +140,14 @@ func (j *job) measureOutage(source rest.Region) modules.Module {
 	return procedure.Do("measure the write outage", func(ctx context.Context, h modules.Host) error {
 		done := fmt.Sprintf("switched over from %s to %s, with all WAL", standbykit.PartnerName(j.View), j.Cluster)
 		if source.StoppedMS == 0 { // the operator or an earlier run stopped the source
-			j.Report(done, 0)
+			j.ReportValues(done, 0, values.Field("primary_cluster", j.Cluster))
 			return nil
 		}
 		if err := outage.AwaitWrite(ctx, h, j.region.Probe(j.Target)); err != nil {
 			j.Warn("%s, but %v", done, err)
 			return nil
 		}
-		j.Report(done, time.Since(time.UnixMilli(source.StoppedMS)))
+		j.ReportValues(done, time.Since(time.UnixMilli(source.StoppedMS)), values.Field("primary_cluster", j.Cluster))
 		return nil
 	})
 }

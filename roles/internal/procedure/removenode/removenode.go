@@ -21,6 +21,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/patroni/health"
 	"github.com/pgrun/pgrun/roles/internal/removevars"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -200,7 +201,7 @@ func (r Removal) runYield(ctx context.Context, t *runner.Target, out *outage.Out
 	}
 	leader, err := r.awaitOtherLeader(ctx, t, departing)
 	if err == nil {
-		out.Report(t, shown+" handed over to "+leader)
+		out.ReportFields(t, shown+" handed over to "+leader, values.Fields{"leader": leader})
 	}
 	return err
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/state/clonestate"
 	"github.com/pgrun/pgrun/roles/internal/state/restorestate"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -242,7 +243,7 @@ func (c *cloneJob) closeProcedure(ctx context.Context) error {
 	if c.state == nil || !c.state.Followed || !procedure.IsJournalWriter(c.Target) {
 		return nil
 	}
-	c.Report(c.Cluster+" is a clone of "+c.source+": "+c.state.Target, 0)
+	c.ReportValues(c.Cluster+" is a clone of "+c.source+": "+c.state.Target, 0, values.Field("source", c.source))
 	for _, note := range c.state.Notes {
 		c.Report(note, 0)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/patroni/conf"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/state/restorestate"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -220,7 +221,7 @@ func (j *job) writeFollowed(ctx context.Context) error {
 	if t.Check {
 		return nil
 	}
-	t.Report("the cluster has the data of "+j.plan.Target, 0)
+	t.ReportValues("the cluster has the data of "+j.plan.Target, 0, values.Field("leader", j.plan.Host))
 	j.reportRoles(roles)
 	hosts := "the database hosts"
 	if j.request.DeletesReplicaData {

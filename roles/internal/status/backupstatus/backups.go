@@ -22,8 +22,17 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journald"
 	"github.com/pgrun/pgrun/roles/internal/status/observe"
+	"github.com/pgrun/pgrun/roles/internal/values"
 	"github.com/pgrun/pgrun/runner"
 )
+
+// ValuesOf describes a backup to scripts.
+func ValuesOf(b repo.Backup) runner.Values {
+	return runner.Values{
+		Fields:  values.Fields{"backup_label": b.Label, "backup_type": b.Type, "backup_end": values.FormatTime(b.End())},
+		Figures: values.Figures{"size_bytes": b.Info.Size, "stored_bytes": b.Info.Repository.Delta},
+	}
+}
 
 // backupFacts summarizes the backups in the repositories.
 func (h Host) backupFacts(ctx context.Context, o *runner.Observer) ([]runner.Fact, error) {
@@ -36,11 +45,12 @@ func (h Host) backupFacts(ctx context.Context, o *runner.Observer) ([]runner.Fac
 	}
 	var status runner.Status
 	if last, there := info.Last(0); there {
-		status.Add(details.FactLastBackup, formatMinute(last.End())+", "+last.Type)
+		status.AddValues(details.FactLastBackup, formatMinute(last.End())+", "+last.Type, ValuesOf(last))
 		// A refreshed clone and a major upgrade leave backups of the former data.
 		oldest := slices.IndexFunc(info.Backups, func(b repo.Backup) bool { return info.SameCluster(b, last) })
-		status.Add("restorable since", formatMinute(skipLostHistory(ctx, o, info, max(oldest, 0)).End()))
-		status.Add("size", repo.Size(last.Info.Size))
+		since := skipLostHistory(ctx, o, info, max(oldest, 0)).End()
+		status.AddValues("restorable since", formatMinute(since), values.Field("restorable_since", values.FormatTime(since)))
+		status.AddValues("size", repo.Size(last.Info.Size), values.Figure("size_bytes", last.Info.Size))
 	}
 	if !o.Host.In(runner.Backups) {
 		return status.Facts, nil // only backup hosts run restore tests
@@ -53,9 +63,9 @@ func (h Host) backupFacts(ctx context.Context, o *runner.Observer) ([]runner.Fac
 	if checked.Ended > 0 {
 		when = formatMinute(time.Unix(checked.Ended, 0))
 	}
-	status.Add("last trial", when)
+	status.AddValues("last trial", when, values.Field("last_restore_test", values.FormatTime(time.Unix(checked.Ended, 0))))
 	if len(checked.Shrunk) > 0 { // not a fault: queue tables are emptied all the time
-		status.Add("shrunk", checked.Shrunk[0])
+		status.AddValues("shrunk", checked.Shrunk[0], runner.Values{})
 	}
 	return status.Facts, nil
 }
