@@ -10,7 +10,11 @@ locals {
     for name, i in local.instances :
     name => distinct(flatten([for g in i.groups : try(local.needs.groups["${i.region}/${g}"].ssh_keys, [])]))
   }
-  keyless = [for name, lines in local.inventory_keys : name if length(lines) == 0]
+  # A region that the inventory lacks has its own error.
+  keyless = [
+    for name, lines in local.inventory_keys : name
+    if length(lines) == 0 && contains(local.source.regions, local.instances[name].region)
+  ]
 
   role_groups = ["etcd", "postgres", "balancers", "poolers", "backup", "monitor"]
   unexpected_groups = distinct([
