@@ -132,7 +132,7 @@ func TestVariables(t *testing.T) {
 		if v.Valid == nil {
 			continue
 		}
-		if v.Name != "consent" && v.Valid(nil, "--force; rm") == nil {
+		if v.Name != "consent" && v.Valid(&runner.View{}, "--force; rm") == nil {
 			t.Errorf("%s takes anything", v.Name)
 		}
 	}
