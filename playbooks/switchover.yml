@@ -4,7 +4,8 @@
 # balancers wait through the switchover. The run also resumes clients that an
 # interrupted run left waiting.
 #
-# Interrupts: the leader's sessions, and writes for a few seconds
+# Interrupts: the leader's sessions, and writes for a few seconds; with reindex, the clients of a database while its
+#   indexes on text are rebuilt
 # Deletes: the rows of the tables in patroni.lose_unlogged
 # Example: pgrun switchover.yml -e to=db2
 # Manual: docs/maintenance.md#switch-over

@@ -116,12 +116,36 @@ func (m Packages) runApt(ctx context.Context, h modules.Host, p *packagePlan) er
 		if len(optional) > 0 && isStaleListsError(err) { // an offline host may have all the others in apt's cache
 			return aptRun(ctx, h, m.installArgv(p))
 		}
+		if argv := m.installArgv(p); m.Latest && replacesLibraries(ctx, h, argv, err) {
+			return aptRun(ctx, h, allowRemovals(argv))
+		}
 		return err
 	}
 	if m.Fetch {
 		return run()
 	}
 	return withPolicy(ctx, h, policyText(m.Services), run)
+}
+
+func allowRemovals(argv []string) []string {
+	return slices.DeleteFunc(slices.Clone(argv), func(arg string) bool { return arg == "--no-remove" })
+}
+
+// replacesLibraries reports whether an upgrade has failed only because it must remove libraries, which a new release
+// of the system has renamed. apt would also remove any program that still needs them.
+func replacesLibraries(ctx context.Context, r modules.Reader, argv []string, failure error) bool {
+	if exit, is := errors.AsType[*modules.ExitError](failure); !is || !strings.Contains(exit.Stderr, "remove is disabled") {
+		return false
+	}
+	names := argv[slices.Index(argv, "--"):]
+	simulated, err := r.Query(ctx, modules.Command{
+		Argv: append([]string{"apt-get", "--simulate", "install", "--no-install-recommends"}, names...),
+	})
+	if err != nil {
+		return false
+	}
+	output := "\n" + string(simulated.Stdout)
+	return strings.Count(output, "\nRemv ") == strings.Count(output, "\nRemv lib")
 }
 
 // refreshLists fetches the package lists if they are missing, old, or lack one of the packages. It ignores a failure if

@@ -27,6 +27,7 @@ func TestRestoreToAMoment(t *testing.T) {
 	t.Run("copies", func(t *testing.T) { restoreCopies(t, c) })
 	t.Run("within DROP DATABASE", func(t *testing.T) { restoreWithinDrop(t, c) })
 	t.Run("before DROP DATABASE", func(t *testing.T) { restoreBeforeDrop(t, c) })
+	t.Run("another ICU", func(t *testing.T) { restoreStaleIndex(t, c) })
 }
 
 // psqlIn runs each command in a transaction of its own.
@@ -143,4 +144,17 @@ func restoreBeforeDrop(t *testing.T, c *harness.Cluster) {
 	if got := psqlIn(t, c.Leader(t), "store", "SELECT count(*) FROM items"); got != "1000" {
 		t.Errorf("%s rows after a restore of all that was archived, want 1000", got)
 	}
+}
+
+// restoreStaleIndex restores data whose catalogs record another version of a collation, as an old backup's do.
+func restoreStaleIndex(t *testing.T, c *harness.Cluster) {
+	const file = "SELECT pg_relation_filenode('words_pkey')"
+	psqlIn(t, c.Leader(t), "app", `CREATE TABLE words (w text COLLATE "de-x-icu" PRIMARY KEY)`,
+		"INSERT INTO words VALUES ('a')", "UPDATE pg_collation SET collversion = '1.0' WHERE collname = 'de-x-icu'")
+	before := psqlIn(t, c.Leader(t), "app", file)
+	harness.Run(t, restoreOrders(c, "latest=true")...).Want(t, 0).WantOutput(t, "the restore rebuilds 1 indexes")
+	if after := psqlIn(t, c.Leader(t), "app", file); after == before {
+		t.Error("the index was not rebuilt")
+	}
+	c.CheckHealthy(t)
 }

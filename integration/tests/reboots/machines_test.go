@@ -25,7 +25,11 @@ type machines struct {
 }
 
 func startMachines(t *testing.T, name string, hosts ...string) *machines {
-	c := harness.StartLab(t, lab.Config{Name: name, Ready: true, Hosts: hosts})
+	return startMachinesOf(t, lab.Config{Name: name, Ready: true, Hosts: hosts})
+}
+
+func startMachinesOf(t *testing.T, config lab.Config) *machines {
+	c := harness.StartLab(t, config)
 	m := &machines{Cluster: c, repaired: make(chan struct{})}
 	var watchers sync.WaitGroup
 	t.Cleanup(watchers.Wait)

@@ -6,12 +6,24 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/pg/pgcollation"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/collation"
 	"github.com/pgrun/pgrun/runner"
 )
 
 func (p Package) isNewCollation() bool { return collation.IsChangedBy(p.Name, p.From, p.To) }
+
+// ListChanged returns the libraries that would sort differently after the updates.
+func (p Pending) ListChanged() (changed pgcollation.Providers) {
+	for _, update := range p.Packages {
+		if isICU := strings.HasPrefix(update.Name, "libicu"); update.isNewCollation() {
+			changed = changed.With(pgcollation.Providers{Glibc: !isICU, ICU: isICU})
+		}
+	}
+	return changed
+}
 
 func (p Pending) refuseNewCollations(v *runner.View, isNew func(Package) bool) error {
 	changes := slices.DeleteFunc(slices.Clone(p.Packages), func(update Package) bool { return !isNew(update) })
@@ -28,6 +40,8 @@ func (p Pending) refuseNewCollations(v *runner.View, isNew func(Package) bool) e
 		Next(collation.Advice)
 }
 
+var serverPackage = regexp.MustCompile(`^postgresql-\d+$`)
+
 // CheckDependencies refuses a rolling upgrade whose packages would bring another release of glibc or ICU with them.
 func CheckDependencies(ctx context.Context, t *runner.Target) error {
 	installed, err := apt.InstalledPackages(ctx, t)
@@ -43,8 +57,10 @@ func CheckDependencies(ctx context.Context, t *runner.Target) error {
 		}
 	}
 	pending, _ := simulateApt(ctx, t, false, args) // the roles' own downloads report what apt cannot install
+	// Another release of ICU is installed beside the former one, and matters only to a server that is built with it.
+	hasServer := slices.ContainsFunc(pending.Packages, func(p Package) bool { return serverPackage.MatchString(p.Name) })
 	return pending.refuseNewCollations(t.View, func(p Package) bool {
 		_, known := installed[p.Name]
-		return p.isNewCollation() || strings.HasPrefix(p.Name, "libicu") && !known
+		return p.isNewCollation() || hasServer && strings.HasPrefix(p.Name, "libicu") && !known
 	})
 }

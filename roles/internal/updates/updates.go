@@ -36,16 +36,25 @@ func (p Package) String() string {
 type Pending struct {
 	Packages []Package
 	KeptBack []string // on hold, or not installable without removing another package
+	// Release is the operator's -e release. Only then are packages removed, and glibc may change.
+	Release string
+	Removed []string
 }
 
-// upgradeArgs never remove a package. A new kernel is a new package.
-func upgradeArgs(more ...string) []string {
+// upgradeArgs remove no package within a release. A new kernel is a new package.
+func upgradeArgs(release string, more ...string) []string {
+	if release != "" {
+		return append([]string{"dist-upgrade", "--no-install-recommends"}, more...)
+	}
 	return append([]string{"upgrade", "--with-new-pkgs", "--no-install-recommends"}, more...)
 }
 
 // Find returns the updates that apt's lists offer. The result is cached until the host is changed.
-func Find(ctx context.Context, r modules.Reader) (Pending, error) {
-	return simulateApt(ctx, r, true, upgradeArgs())
+func Find(ctx context.Context, o *runner.Observer) (Pending, error) {
+	release := o.Given[releaseVariable]
+	pending, err := simulateApt(ctx, o, true, upgradeArgs(release))
+	pending.Release = release
+	return pending, err
 }
 
 func simulateApt(ctx context.Context, r modules.Reader, cached bool, args []string) (Pending, error) {
@@ -61,6 +70,7 @@ func simulateApt(ctx context.Context, r modules.Reader, cached bool, args []stri
 
 var (
 	simulatedStep = regexp.MustCompile(`(?m)^(?:Inst|Conf) (\S+) (?:\[(\S+)\] )?\((\S+) `)
+	removal       = regexp.MustCompile(`(?m)^Remv (\S+)`)
 	keptBack      = regexp.MustCompile(`have been kept back:\n((?: .*\n)+)`)
 )
 
@@ -71,6 +81,7 @@ func parseSimulation(output string) (pending Pending) {
 		}
 	}
 	slices.SortFunc(pending.Packages, func(a, b Package) int { return strings.Compare(a.Name, b.Name) })
+	pending.Removed = lists.Map(removal.FindAllStringSubmatch(output, -1), func(step []string) string { return step[1] })
 	if found := keptBack.FindStringSubmatch(output); found != nil {
 		pending.KeptBack = strings.Fields(found[1])
 	}
@@ -90,6 +101,12 @@ func (p Pending) Summarize() string {
 // Announce adds all packages to the plan of a check.
 func (p Pending) Announce(t *runner.Target) {
 	const perLine = 15
+	if p.Release != "" {
+		t.Plan(0, "upgrade to Debian %s", p.Release)
+	}
+	if len(p.Removed) > 0 {
+		t.Plan(0, "remove %s", strings.Join(p.Removed, ", "))
+	}
 	for packages := range slices.Chunk(p.Packages, perLine) {
 		t.Plan(0, "update %s", joinPackages(packages))
 	}
@@ -101,7 +118,7 @@ func isClaimed(host runner.Peer, name string) bool {
 
 // RefuseUnsafe refuses updates that change how text sorts, and those of the cluster's own packages.
 func (p Pending) RefuseUnsafe(v *runner.View) error {
-	if err := p.refuseNewCollations(v, Package.isNewCollation); err != nil {
+	if err := p.refuseNewCollations(v, Package.isNewCollation); err != nil && p.Release == "" {
 		return err
 	}
 	for _, update := range p.Packages {
@@ -113,7 +130,7 @@ func (p Pending) RefuseUnsafe(v *runner.View) error {
 				Next("to put the package on hold, run `pgrun site.yml`")
 		}
 	}
-	return nil
+	return p.refuseRemovals(v)
 }
 
 // Download refuses unsafe updates, and fetches the others, so that a failing mirror cannot stop a run halfway.
@@ -124,7 +141,10 @@ func Download(ctx context.Context, t *runner.Target) error {
 			return fmt.Errorf("the system's updates come from the host's own sources, not from the bundle: %w", err)
 		}
 	}
-	pending, err := Find(ctx, t)
+	if err := checkRelease(ctx, t.Observer); err != nil {
+		return err
+	}
+	pending, err := Find(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
@@ -143,7 +163,7 @@ func Download(ctx context.Context, t *runner.Target) error {
 		// Bounded: it downloads packages, whatever the databases hold.
 		Summary: pending.Summarize(), Waits: true, Deadline: aptDeadline,
 		Apply: func(ctx context.Context, h modules.Host) error {
-			_, err := apt.Session{}.Run(ctx, h, upgradeArgs("--download-only")...)
+			_, err := apt.Session{}.Run(ctx, h, upgradeArgs(pending.Release, "--download-only")...)
 			return err
 		},
 	}))
@@ -179,10 +199,11 @@ func warnOfOldLists(ctx context.Context, t *runner.Target) error {
 // is why they will need a reboot, or "".
 func (p Pending) Install(v *runner.View, reboot string) modules.Module {
 	apply := func(ctx context.Context, h modules.Host) error {
-		now, err := simulateApt(ctx, h, false, upgradeArgs()) // a timer may have refreshed the lists
+		now, err := simulateApt(ctx, h, false, upgradeArgs(p.Release)) // a timer may have refreshed the lists
 		if err != nil {
 			return err
 		}
+		now.Release = p.Release
 		if err := now.RefuseUnsafe(v); err != nil {
 			return err
 		}
@@ -190,7 +211,7 @@ func (p Pending) Install(v *runner.View, reboot string) modules.Module {
 			return err
 		}
 		_, err = apt.Session{Services: listServices(v.Host)}.Run(ctx, h,
-			upgradeArgs("-o", "Dpkg::Options::=--force-confdef", "-o", "Dpkg::Options::=--force-confold")...)
+			upgradeArgs(p.Release, "-o", "Dpkg::Options::=--force-confdef", "-o", "Dpkg::Options::=--force-confold")...)
 		return err
 	}
 	return modules.Always("install the updates",

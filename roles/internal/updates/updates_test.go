@@ -3,6 +3,7 @@ package updates
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -29,7 +30,7 @@ Inst linux-image-6.1.0-30-amd64 (6.1.124-1 Debian-Security:12/stable-security [a
 Conf libc6 (2.36-10 Debian:12.9/stable [amd64])
 Conf tzdata (2025a-1 Debian:12.9/stable [all])
 `, "apt-get")
-	got, err := Find(t.Context(), h)
+	got, err := Find(t.Context(), &runner.Observer{Reader: h})
 	if err != nil || got.Summarize() != "libc6 2.36-9 -> 2.36-10, linux-image-6.1.0-30-amd64 6.1.124-1, tzdata 2025a-1" ||
 		!slices.Equal(got.KeptBack, []string{"haproxy", "patroni", "pgbackrest"}) {
 		t.Errorf("%+v, %v", got, err)
@@ -91,9 +92,10 @@ func TestExplainReboot(t *testing.T) {
 
 func TestDependenciesOfARollingUpgrade(t *testing.T) {
 	for step, refused := range map[string]bool{
-		"Inst patroni [4.0.6-1] (4.0.7-1 Debian)": false,
-		"Inst libc6 [2.36-9] (2.41-12 Debian)":    true,
-		"Inst libicu76 (76.1-4 Debian)":           true,
+		"Inst patroni [4.0.6-1] (4.0.7-1 Debian)":                                    false,
+		"Inst libc6 [2.36-9] (2.41-12 Debian)":                                       true,
+		"Inst libicu76 (76.1-4 Debian)":                                              false,
+		"Inst libicu76 (76.1-4 Debian)\nInst postgresql-17 [17.4-1] (17.5-1 Debian)": true,
 	} {
 		h := fake.New()
 		h.Install(fake.Package{Name: "patroni", Version: "4.0.6-1"})
@@ -101,6 +103,35 @@ func TestDependenciesOfARollingUpgrade(t *testing.T) {
 		target := runner.NewTarget(&runner.Observer{View: newView("postgres"), Reader: h}, nil, false, 0)
 		if err := CheckDependencies(t.Context(), target); runner.IsRefused(err) != refused {
 			t.Errorf("%s: %v", step, err)
+		}
+	}
+}
+
+func TestOnlyTheNextReleaseIsInstalledAndOnlyOnRequest(t *testing.T) {
+	for _, c := range []struct {
+		system, given      string
+		installed, offered int
+		want               string
+	}{
+		{"debian", "", 12, 12, ""}, {"debian", "13", 12, 13, ""}, {"debian", "13", 13, 13, ""}, {"ubuntu", "", 13, 13, ""},
+		{"debian", "", 12, 13, "release=13"}, {"debian", "13", 12, 12, "offer Debian 12, not 13"},
+		{"debian", "14", 12, 14, "cannot skip"}, {"ubuntu", "", 12, 13, "only for Debian"},
+	} {
+		o := &runner.Observer{View: newView("balancers"), Given: map[string]string{"release": c.given}}
+		o.Facts.OS = c.system
+		err := judgeRelease(o, c.installed, c.offered)
+		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+func TestAChangeOfReleaseKeepsTheClustersPackages(t *testing.T) {
+	for removed, refused := range map[string]bool{"libssl3": false, "patroni": true} {
+		pending := parseSimulation("Remv " + removed + " [1]\nInst libc6 [2.36-9] (2.41-12 Debian)\n")
+		pending.Release = "13"
+		if err := pending.RefuseUnsafe(newView("postgres")); (err != nil) != refused || !pending.ListChanged().Glibc {
+			t.Errorf("%s: %v", removed, err)
 		}
 	}
 }

@@ -7,11 +7,13 @@ package reboot
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/guard/override"
 	"github.com/pgrun/pgrun/internal/platform"
+	"github.com/pgrun/pgrun/roles/internal/collation"
 	"github.com/pgrun/pgrun/roles/internal/updates"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -38,15 +40,16 @@ func (w Work) Actions() []runner.Action {
 		Name: outageVariable, Form: "true", What: "true, to reboot also a host that the cluster cannot do without",
 		Valid: validateTrue,
 	}, consent}
+	ofRelease := []runner.Variable{updates.ReleaseVariable(), collation.ReindexVariable(validateTrue)}
 	return []runner.Action{
 		{
 			Name: ActionReboot, OneByOne: true, Takes: takes, Due: findRebootDue, Rank: rankHost,
 			Early: checkReboot, Before: checkReboot,
 			Do: func(ctx context.Context, t *runner.Target) error { return w.rebootHost(ctx, t, requested) },
 		},
-		{Name: "download-updates", Unanimous: true, Do: downloadUpdates},
+		{Name: "download-updates", Unanimous: true, Takes: ofRelease, Do: downloadUpdates},
 		{
-			Name: ActionUpdate, OneByOne: true, Takes: takes, Due: findUpdateDue, Rank: rankHost,
+			Name: ActionUpdate, OneByOne: true, Takes: slices.Concat(takes, ofRelease), Due: findUpdateDue, Rank: rankHost,
 			Early: checkUpdate, Before: checkUpdate, Do: w.updateHost,
 		},
 		{Name: platform.ActionRebooted, Due: findUnfinished, Early: w.refusePending, Do: w.finishReboot},
@@ -107,7 +110,10 @@ func downloadUpdates(ctx context.Context, t *runner.Target) error {
 	if t.Host.Parked {
 		return nil
 	}
-	return updates.Download(ctx, t)
+	if err := updates.Download(ctx, t); err != nil {
+		return err
+	}
+	return checkRebuild(ctx, t)
 }
 
 func findUpdateDue(ctx context.Context, o *runner.Observer) (string, error) {
