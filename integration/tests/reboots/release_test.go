@@ -23,11 +23,10 @@ CREATE TABLE by_icu (n text COLLATE "en-US-x-icu" PRIMARY KEY);
 INSERT INTO by_icu SELECT n FROM by_glibc;
 CREATE EXTENSION amcheck; GRANT SELECT ON by_glibc, by_icu TO app; ANALYZE`
 
-func fillNames(t *testing.T, c *harness.Cluster) {
+func buildWithNames(t *testing.T, c *harness.Cluster) {
 	t.Helper()
-	for _, name := range []string{"db1", "db2", "db3"} {
-		harness.Exec(t, c.Host(name), "sh", "-ec", "echo 'en_US.UTF-8 UTF-8' >>/etc/locale.gen; locale-gen")
-	}
+	c.RewriteInventory(t, "{name: app, owner: app}", "{name: app, owner: app}, {name: english, locale: en_US.UTF-8}")
+	c.Site(t).Want(t, 0)
 	asPostgres(t, c.Leader(t), "psql", "-v", "ON_ERROR_STOP=1", "-d", "app", "-c", createNames)
 }
 
@@ -47,8 +46,7 @@ func TestNextRelease(t *testing.T) {
 	m := startMachinesOf(t, lab.Config{
 		Name: "release", Release: "bookworm", Ready: true, Hosts: []string{"db1", "db2", "db3", "lb1"},
 	})
-	m.Site(t).Want(t, 0)
-	fillNames(t, m.Cluster)
+	buildWithNames(t, m.Cluster)
 	leader := m.Leader(t)
 	m.run(t, "rolling-upgrade.yml").Want(t, 0)
 	m.run(t, "system-upgrade.yml", "-e", "outage=true").Want(t, 0)
@@ -96,8 +94,7 @@ chmod 755 /usr/bin/getconf`)
 func TestFailoverWithAnotherGlibc(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "glibc", Ready: true, Hosts: []string{"db1", "db2", "db3", "lb1"}})
-	c.Site(t).Want(t, 0)
-	fillNames(t, c)
+	buildWithNames(t, c)
 	first := c.Leader(t)
 	replicas := slices.DeleteFunc(slices.Clone(c.Hosts[:3]), func(h *lab.Host) bool { return h == first })
 	differing, same := replicas[0], replicas[1]

@@ -31,14 +31,15 @@ func (s Scope) withAffected() string {
 	if s.Major < 15 {
 		ofDatabase = selectDefaultOf14
 	}
-	return `WITH used AS MATERIALIZED (
+	return `WITH used AS (
   SELECT oid, collname, collprovider, collversion FROM pg_catalog.pg_collation
   WHERE oid OPERATOR(pg_catalog.<>) 100 AND oid OPERATOR(pg_catalog.=) ANY (` + selectUsed + `)
 ), versions AS (
   SELECT oid, collname, collprovider, collversion AS recorded, pg_catalog.pg_collation_actual_version(oid) AS actual
   FROM used UNION ALL ` + ofDatabase + `
 ), stale AS (
-  SELECT * FROM versions WHERE actual IS NOT NULL AND (coalesce(recorded, '') OPERATOR(pg_catalog.<>) actual
+  SELECT oid, collname, collprovider, recorded, actual FROM versions
+  WHERE actual IS NOT NULL AND (coalesce(recorded, '') OPERATOR(pg_catalog.<>) actual
     OR collprovider OPERATOR(pg_catalog.=) ANY (` + s.Changed.formatArray() + `))
 ), affected AS (
   SELECT indexrelid, indrelid, relpages FROM pg_catalog.pg_index JOIN pg_catalog.pg_class i
@@ -103,8 +104,8 @@ SELECT pg_catalog.pg_advisory_lock(1885827701, 1668246636);
 // ListStatements returns a query for the statements of a rebuild. Before PostgreSQL 17, an index's functions may rely
 // on the usual search path; they run as the table's owner.
 func (s Scope) ListStatements() string {
-	return s.withAffected() + `SELECT statement FROM (
-  SELECT 0::pg_catalog.oid AS place, 'SET search_path = "$user", public' AS statement
+	return s.withAffected() + `SELECT statement FROM (SELECT 0::pg_catalog.oid AS place,
+  'SET search_path = "$user", public' AS statement
   UNION ALL SELECT indexrelid, pg_catalog.format('REINDEX INDEX %s', indexrelid::pg_catalog.regclass) FROM affected
 ) statements ORDER BY place`
 }
@@ -131,8 +132,8 @@ UPDATE pg_catalog.pg_collation
 // CountRebuilt returns a query for the progress of a rebuild. It relies on the order of ListStatements.
 func (s Scope) CountRebuilt() string {
 	return s.withAffected() + `SELECT pg_catalog.json_build_object('total', pg_catalog.count(*),
-  'done', pg_catalog.count(*) FILTER (WHERE indexrelid OPERATOR(pg_catalog.<) ANY (
-    SELECT index_relid FROM pg_catalog.pg_stat_progress_create_index
+  'done', pg_catalog.count(*) FILTER (WHERE indexrelid OPERATOR(pg_catalog.<) ANY (SELECT index_relid
+    FROM pg_catalog.pg_stat_progress_create_index
     WHERE datname OPERATOR(pg_catalog.=) pg_catalog.current_database())))
 FROM affected;
 `
@@ -140,7 +141,8 @@ FROM affected;
 
 // MarkStale returns a statement after which the catalogs themselves show that the libraries in Changed have changed.
 func (s Scope) MarkStale() string {
-	return `UPDATE pg_catalog.pg_collation SET collversion = 'former'
+	return `UPDATE pg_catalog.pg_collation
+  SET collversion = 'former'
   WHERE collversion IS NOT NULL AND collprovider OPERATOR(pg_catalog.=) ANY (` + s.Changed.formatArray() + `)
     AND oid OPERATOR(pg_catalog.=) ANY (` + selectUsed + `);
 `
