@@ -195,7 +195,7 @@ func (m Lists) Check(ctx context.Context, r modules.Reader) (*modules.Change, er
 	// Bounded: package lists do not grow with the database.
 	age := cmp.Or(m.MaxAge, listsMaxAge)
 	fresh, err := hasFreshLists(ctx, r, age, aptStamp)
-	if err != nil || fresh {
+	if err != nil || fresh && !hasNewerSources(ctx, r) {
 		return nil, err
 	}
 	return &modules.Change{
@@ -205,6 +205,17 @@ func (m Lists) Check(ctx context.Context, r modules.Reader) (*modules.Change, er
 		Waits:    true,
 		Apply:    Session{}.Update,
 	}, nil
+}
+
+// hasNewerSources reports whether somebody has changed the host's sources since the last refresh.
+func hasNewerSources(ctx context.Context, r modules.Reader) bool {
+	stamp, _ := modules.Lookup(ctx, r, aptStamp)
+	isNewer := func(path string) bool {
+		source, _ := modules.Lookup(ctx, r, path) // apt reports what cannot be read
+		return source != nil && source.ModTime.After(stamp.ModTime)
+	}
+	return stamp != nil && bundle.From(ctx) == nil &&
+		slices.ContainsFunc([]string{"/etc/apt/sources.list", "/etc/apt/sources.list.d"}, isNewer)
 }
 
 const aptEnvFile = "/run/pgrun/apt.env"
