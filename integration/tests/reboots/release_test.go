@@ -125,7 +125,8 @@ CREATE OR REPLACE FUNCTION fold(text) RETURNS text IMMUTABLE RETURN lower($1)`)
 	harness.Must(t, first.PowerOn(t.Context()))
 	c.AwaitMembers(t, 2*time.Minute)
 
-	harness.Run(t, "failover.yml", "-i", c.Inventory(), "-e", "from="+same.Name, "-e", "to="+differing.Name)
+	harness.Run(t, "failover.yml", "-i", c.Inventory(), "-e", "from="+same.Name, "-e", "to="+differing.Name,
+		"-e", "consent=test-glibc").Want(t, 0)
 	awaitStatus(harness.ExitRefused, "could not create unique index")
 	if err := harness.WriteThroughPool(t, c.Endpoint(t, 5000)); err == nil || !strings.Contains(err.Error(), "pg_hba") {
 		t.Errorf("a client of the stale database got %v", err)

@@ -184,6 +184,8 @@ type handover struct {
 	Reason Reason         `json:"reason"`
 	// IsForced means that the operator accepts a promotion without a proof.
 	IsForced bool `json:"forced,omitempty"`
+	// Named is the member that the operator has chosen, if any.
+	Named string `json:"named,omitempty"`
 }
 
 // release returns how the holder got the leader key, or the zero value if it won an election.

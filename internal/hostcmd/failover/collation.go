@@ -153,32 +153,37 @@ func (m *member) hbaPath() string { return m.PostgreSQL.DataDir + "/pg_hba.conf"
 
 func (m *member) isBlocked() bool { return pgcollation.IsMarked(osfile.Text(m.hbaPath())) }
 
-// restrict blocks exactly the given databases, and turns the use of indexes off or on.
-func (m *member) restrict(ctx context.Context, blocked []string, avoidsIndexes bool) error {
-	plan := pgcollation.Unmark
-	if avoidsIndexes {
-		plan = pgcollation.AvoidIndexes
-	}
-	hasRules, err := editFile(m.hbaPath(), func(text string) string { return pgcollation.Block(text, blocked) })
-	if err != nil {
+// block blocks exactly the given databases, and lets the others use their indexes.
+func (m *member) block(ctx context.Context, databases []string) error {
+	isChanged, err := editFile(m.hbaPath(), func(text string) string { return pgcollation.Block(text, databases) })
+	if m.needsReload = m.needsReload || isChanged; err != nil {
 		return err
 	}
-	hasSettings, err := editFile(m.PostgreSQL.DataDir+"/postgresql.base.conf", plan)
-	if m.needsReload = m.needsReload || hasRules || hasSettings; err != nil || !m.needsReload {
+	hasNews := m.needsReload
+	if err := m.avoidIndexes(ctx, false); err != nil || !hasNews || len(databases) == 0 {
+		return err
+	}
+	return m.endSessions(ctx, databases)
+}
+
+// avoidIndexes turns the use of indexes off or on, and reloads the server if a file has changed.
+func (m *member) avoidIndexes(ctx context.Context, avoids bool) error {
+	edit := pgcollation.Unmark
+	if avoids {
+		edit = pgcollation.AvoidIndexes
+	}
+	isChanged, err := editFile(m.PostgreSQL.DataDir+"/postgresql.base.conf", edit)
+	if m.needsReload = m.needsReload || isChanged; err != nil || !m.needsReload {
 		return err
 	}
 	if code, err := m.checkReload(ctx, 0); code != 0 {
 		return errors.Join(errors.New("PostgreSQL cannot be reloaded now"), err)
 	}
 	if pid := m.findPostmaster(); pid != 0 {
-		if err := syscall.Kill(pid, syscall.SIGHUP); err != nil {
-			return err
-		}
+		err = syscall.Kill(pid, syscall.SIGHUP)
 	}
-	if m.needsReload = false; len(blocked) == 0 {
-		return nil
-	}
-	return m.endSessions(ctx, blocked)
+	m.needsReload = err != nil
+	return err
 }
 
 // endSessions waits a moment, since the postmaster reads pg_hba.conf only after the signal.
@@ -227,5 +232,5 @@ func (m *member) blockStale(ctx context.Context, c *cluster) error {
 	if len(blocked) > 0 {
 		m.logf("blocking %q until their indexes on text are rebuilt", blocked)
 	}
-	return m.restrict(ctx, blocked, false)
+	return m.block(ctx, blocked)
 }

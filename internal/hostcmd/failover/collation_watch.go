@@ -112,13 +112,16 @@ func (w *collationWatch) lookAsReplica(ctx context.Context, c *cluster) error {
 		}
 		_, differing = listAffected(w.surveys)
 	}
-	// The proof of a promotion may have begun meanwhile, and its block must stay.
-	if differing.Any() && c.holder != w.Name && w.isBlocked() {
-		if now, err := w.readCluster(ctx); err != nil || now.holder == w.Name {
+	if w.isBlocked() {
+		// The proof of a promotion may have begun meanwhile, and its block must stay.
+		if now, err := w.readCluster(ctx); err != nil || now.holder == w.Name && len(now.settings.Standby) == 0 {
+			return err
+		}
+		if err := w.block(ctx, nil); err != nil {
 			return err
 		}
 	}
-	err := w.restrict(ctx, nil, differing.Any())
+	err := w.avoidIndexes(ctx, differing.Any())
 	w.retag(differing)
 	return err
 }
@@ -136,7 +139,7 @@ func (w *collationWatch) lookAsPrimary(ctx context.Context, c *cluster) error {
 	if record.Stale != nil || c.hasDifferingMember() {
 		interval = urgentSurvey
 	}
-	if err := errors.Join(w.survey(ctx, record, interval), w.restrict(ctx, nil, false)); err != nil {
+	if err := errors.Join(w.survey(ctx, record, interval), w.avoidIndexes(ctx, false)); err != nil {
 		return err
 	}
 	next := CollationRecord{Primary: w.Name, Libraries: w.own}
@@ -183,7 +186,7 @@ func (w *collationWatch) rebuildAll(ctx context.Context, c *cluster, former Coll
 	for _, s := range surveys {
 		r.record.Rebuild.Total += s.Indexes
 	}
-	if err := errors.Join(w.restrict(ctx, r.record.Rebuild.Blocked, false), r.publish(ctx)); err != nil {
+	if err := errors.Join(w.block(ctx, r.record.Rebuild.Blocked), r.publish(ctx)); err != nil {
 		return err
 	}
 	if r.record.Rebuild.Total > 0 {
@@ -246,7 +249,7 @@ func (r *rebuilding) rebuildEach(ctx context.Context, surveys []pgcollation.Surv
 			if err := r.publish(ctx); err != nil {
 				return err
 			}
-			if err := r.restrict(ctx, progress.Blocked, false); err != nil {
+			if err := r.block(ctx, progress.Blocked); err != nil {
 				return err
 			}
 		}

@@ -55,7 +55,7 @@ type member struct {
 	etcd api.Client
 	web  *webClient
 	out  io.Writer
-	// needsReload is set while PostgreSQL has not read what restrict has written.
+	// needsReload is set while PostgreSQL has not read what block or avoidIndexes has written.
 	needsReload bool
 }
 

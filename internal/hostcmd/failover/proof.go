@@ -112,7 +112,7 @@ func (p *proof) attempt(ctx context.Context, c *cluster) error {
 			return err
 		}
 	}
-	if err := p.checkCollations(ctx, c, candidate, others, isForced || request.Leader != ""); err != nil {
+	if err := p.checkCollations(ctx, c, candidate, others, request); err != nil {
 		return err
 	}
 	if err := p.recordSlotGaps(ctx, c, request.Leader != "" && c.release().Reason == ""); err != nil {
@@ -216,8 +216,9 @@ func (p *proof) checkReplay(ctx context.Context, c *cluster, own node, others []
 // checkCollations makes a member that sorts differently the last choice, unless an operator has chosen it: it passes the
 // key to another replica as soon as that one has all its WAL. Failing that, it blocks the affected databases.
 func (p *proof) checkCollations(ctx context.Context, c *cluster, own rules.Replica, others []rules.Replica,
-	isChosen bool,
+	request manualRequest,
 ) error {
+	isChosen := p.isForced(c, request) || request.Leader != "" || c.release().Named == p.Name
 	if own.SortsDifferently && !isChosen {
 		if p.provedAt.IsZero() {
 			p.provedAt = time.Now()

@@ -30,7 +30,8 @@ func (m *member) requestFailover(ctx context.Context, from, to string, isForced 
 		case !isProvable && !isForced:
 			return ExitUnproved, fmt.Errorf("%s may lack acknowledged commits", successor)
 		}
-		isWritten, err := m.handOver(ctx, c, successor, handover{Reason: ReasonRequested, IsForced: !isProvable})
+		isWritten, err := m.handOver(ctx, c, successor,
+			handover{Reason: ReasonRequested, IsForced: !isProvable, Named: to})
 		if err != nil {
 			return 1, err
 		}
