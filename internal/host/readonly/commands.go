@@ -112,6 +112,7 @@ func haproxyRead(c modules.Command, args []string) bool {
 // aptSimulation allows a simulated upgrade or installation. It allows no further options, which could undo --simulate.
 func aptSimulation(_ modules.Command, args []string) bool {
 	return slices.Equal(args, []string{"--simulate", "upgrade", "--with-new-pkgs", "--no-install-recommends"}) ||
+		slices.Equal(args, []string{"--simulate", "dist-upgrade", "--no-install-recommends"}) ||
 		len(args) > 4 && slices.Equal(args[:4], []string{"--simulate", "install", "--no-install-recommends", "--"})
 }
 
