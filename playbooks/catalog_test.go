@@ -47,7 +47,7 @@ func builtInCatalog() Catalog {
 			{Name: "failover", Takes: []string{"from", "to", "force"}},
 			one("pause"), {Name: "resume", OneByOne: true, Takes: []string{"force"}}, one("reinit"),
 			{Name: "switchover", OneByOne: true, Takes: []string{"to", "force", "reindex"}},
-			one("upgrade"), all("close"), all("prove"),
+			{Name: "check-rebuild", Takes: []string{"release", "reindex"}}, one("upgrade"), all("close"), all("prove"),
 			all("check-removal"), all("removable"), one("yield"), one("leave"), all("forget"), one("reread-etcd"),
 		}},
 		{Name: "haproxy", Group: "balancers", Actions: []CatalogAction{all("ready"), all("download"), one("restart"), one("upgrade"), all("reload")}},

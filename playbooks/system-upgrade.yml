@@ -29,7 +29,12 @@
   hosts: all
   tags: [download]
   any_errors_fatal: true
-  roles: [{role: preflight, action: ready}, {role: os, action: download-updates, with: [release, reindex]}]
+  roles: [{role: preflight, action: ready}, {role: os, action: download-updates, with: [release]}]
+
+- name: check the indexes on text
+  hosts: postgres
+  any_errors_fatal: true
+  roles: [{role: patroni, action: check-rebuild, with: [release, reindex]}]
 
 - name: update # title: update one host at a time
   hosts: all

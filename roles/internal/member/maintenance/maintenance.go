@@ -30,6 +30,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/status/observe"
 	"github.com/pgrun/pgrun/roles/internal/timestamp"
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/roles/internal/updates"
 )
 
 // Work holds what maintenance needs from the patroni section.
@@ -78,6 +79,8 @@ func (w Work) Actions() []runner.Action {
 		{Name: "upgrade", OneByOne: true, Due: upgradeDue, Rank: memberRank, Early: w.checkHandover,
 			Before: w.checkHealthyAndIdle, Gate: w.checkSettled, Settle: member.Settle,
 			Do: w.whenDispensable(w.checkHealthyAndIdle, w.runUpgrade)},
+		{Name: "check-rebuild", Unanimous: true, Do: checkRebuild,
+			Takes: []runner.Variable{updates.ReleaseVariable(), collation.ReindexVariable(ValidTrue)}},
 		{Name: "close", Do: w.closeUpgrade},
 		{Name: "prove", Proof: true, Do: w.proveWritable},
 		{Name: "pause", OneByOne: true, Once: true, Due: pauseDue(false), Before: w.Healthy, Do: w.setPause(true)},

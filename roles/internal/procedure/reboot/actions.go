@@ -47,7 +47,7 @@ func (w Work) Actions() []runner.Action {
 			Early: checkReboot, Before: checkReboot,
 			Do: func(ctx context.Context, t *runner.Target) error { return w.rebootHost(ctx, t, requested) },
 		},
-		{Name: "download-updates", Unanimous: true, Takes: ofRelease, Do: downloadUpdates},
+		{Name: "download-updates", Unanimous: true, Takes: ofRelease[:1], Do: downloadUpdates},
 		{
 			Name: ActionUpdate, OneByOne: true, Takes: slices.Concat(takes, ofRelease), Due: findUpdateDue, Rank: rankHost,
 			Early: checkUpdate, Before: checkUpdate, Do: w.updateHost,
@@ -110,10 +110,7 @@ func downloadUpdates(ctx context.Context, t *runner.Target) error {
 	if t.Host.Parked {
 		return nil
 	}
-	if err := updates.Download(ctx, t); err != nil {
-		return err
-	}
-	return checkRebuild(ctx, t)
+	return updates.Download(ctx, t)
 }
 
 func findUpdateDue(ctx context.Context, o *runner.Observer) (string, error) {

@@ -1,4 +1,4 @@
-package reboot
+package maintenance
 
 import (
 	"context"
@@ -14,9 +14,12 @@ import (
 // checkRebuild refuses, before any host is upgraded, if the leader's upgrade would keep clients waiting for REINDEX and
 // the operator has not accepted that.
 func checkRebuild(ctx context.Context, t *runner.Target) error {
+	if !rest.Of(t.Host).TakesWrites(ctx, t) {
+		return nil
+	}
 	pending, err := updates.Find(ctx, t.Observer)
 	changed := pending.ListChanged()
-	if err != nil || !changed.Any() || !t.Host.In("postgres") || !rest.Of(t.Host).TakesWrites(ctx, t) {
+	if err != nil || !changed.Any() {
 		return err
 	}
 	affected, err := collation.SurveyServer(ctx, t, member.Server(t.View), changed)
