@@ -93,7 +93,7 @@ func TestComplete(t *testing.T) {
 		"inventory --host ":                   "db1 db2 lb1",
 		"inventory --explain l":               "lb1",
 		"inventory --graph ":                  "all balancers postgres",
-		"switchover.yml -e ":                  "force= to=",
+		"switchover.yml -e ":                  "force= reindex= to=",
 		"switchover.yml -e to=d":              "to=db1 to=db2",
 		"-e h^ remove-node.yml":               "host=",
 		"reinit.yml -e 'a=b host=l":           "a=b host=lb1",

@@ -152,7 +152,7 @@ func restoreStaleIndex(t *testing.T, c *harness.Cluster) {
 	psqlIn(t, c.Leader(t), "app", `CREATE TABLE words (w text COLLATE "de-x-icu" PRIMARY KEY)`,
 		"INSERT INTO words VALUES ('a')", "UPDATE pg_collation SET collversion = '1.0' WHERE collname = 'de-x-icu'")
 	before := psqlIn(t, c.Leader(t), "app", file)
-	harness.Run(t, restoreOrders(c, "latest=true")...).Want(t, 0).WantOutput(t, "the restore rebuilds 1 indexes")
+	harness.Run(t, restoreOrders(c, "latest=true")...).Want(t, 0).WantOutput(t, "the restore rebuilds 1 index")
 	if after := psqlIn(t, c.Leader(t), "app", file); after == before {
 		t.Error("the index was not rebuilt")
 	}

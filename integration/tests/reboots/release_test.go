@@ -14,10 +14,11 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// createNames has a row for each character. Debian 13's glibc changes lower() of some, and its ICU the order of many.
+// createNames has characters whose lower() Debian 13's glibc changes, and others whose order its ICU changes.
 const createNames = `CREATE COLLATION english (locale = 'en_US.UTF-8');
 CREATE TABLE by_glibc (n text COLLATE english);
-INSERT INTO by_glibc SELECT chr(c) || 'a' FROM generate_series(33, 131071) c WHERE c NOT BETWEEN 55296 AND 57343;
+INSERT INTO by_glibc SELECT chr(c) || 'a' FROM generate_series(33, 69000) c
+  WHERE c < 12000 OR c BETWEEN 42800 AND 43100 OR c > 68800;
 CREATE UNIQUE INDEX ON by_glibc (lower(n), n);
 CREATE TABLE by_icu (n text COLLATE "en-US-x-icu" PRIMARY KEY);
 INSERT INTO by_icu SELECT n FROM by_glibc;
@@ -58,7 +59,7 @@ func TestNextRelease(t *testing.T) {
 
 	traffic := m.StartWriting(t, "release")
 	m.run(t, "system-upgrade.yml", "-e", "release=13").Want(t, harness.ExitRefused).
-		WantMentions(t, "rebuilds 1 indexes", "reindex=true")
+		WantMentions(t, "rebuilds 1 index", "reindex=true")
 	m.run(t, "system-upgrade.yml", "-e", "release=13", "-l", "all,!"+leader.Name).Want(t, 0)
 	mixed := harness.Run(t, "status", "-i", m.Inventory()).Want(t, harness.ExitRefused)
 	mixed.WantOutput(t, "glibc 2.41 instead of 2.36").WantOutput(t, "debian 12").WantOutput(t, "debian 13")
@@ -67,6 +68,7 @@ func TestNextRelease(t *testing.T) {
 	m.run(t, "system-upgrade.yml", "-e", "release=13", "-e", "reindex=true").Want(t, 0)
 	m.run(t, "system-upgrade.yml", "-e", "release=13").WantUnchanged(t, 4)
 	checkIndexes(t, m.Leader(t), "15")
+	harness.AwaitAnswer(t, leader, "app", "SHOW enable_indexscan", "on")
 	m.run(t, "rolling-upgrade.yml").Want(t, 0)
 	m.Site(t).Want(t, 0)
 	m.run(t, "status").Want(t, 0)
@@ -87,7 +89,7 @@ func TestNextRelease(t *testing.T) {
 func pretendGlibc(t *testing.T, h *lab.Host) {
 	t.Helper()
 	harness.Exec(t, h, "sh", "-ec", `rm /usr/bin/getconf; printf '#!/bin/sh\necho glibc 2.99\n' >/usr/bin/getconf
-chmod 755 /usr/bin/getconf`)
+chmod 755 /usr/bin/getconf; sed -i "/^Package: libc6$/,/^$/s/^Version: .*/Version: 2.99-1/" /var/lib/dpkg/status`)
 	harness.AwaitAnswer(t, h, "app", "SHOW enable_indexscan", "off")
 }
 
@@ -113,7 +115,7 @@ CREATE OR REPLACE FUNCTION fold(text) RETURNS text IMMUTABLE RETURN lower($1)`)
 			return nil
 		})
 	}
-	awaitStatus(harness.ExitRefused, differing.Name+" has another release of glibc")
+	awaitStatus(harness.ExitRefused, "glibc 2.99 instead of")
 	c.Site(t).WantUnchanged(t, 4)
 	harness.Run(t, "switchover.yml", "-i", c.Inventory(), "-e", "to="+differing.Name).Want(t, harness.ExitRefused).
 		WantMentions(t, "would rebuild 2 indexes", "reindex=true")

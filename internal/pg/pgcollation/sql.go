@@ -62,9 +62,9 @@ type Survey struct {
 	Subscriptions []string  `json:"subscriptions"` // enabled subscriptions that write to those indexes
 }
 
-// RebuildTime assumes 10 MB of index a second, since comparing strings under a collation is slow.
+// RebuildTime assumes 4 MB of index a second, since comparing strings under a collation is slow.
 func (s Survey) RebuildTime() time.Duration {
-	return time.Duration(s.Bytes/10)*time.Microsecond + time.Duration(s.Indexes)*5*time.Millisecond
+	return time.Duration(s.Bytes/4)*time.Microsecond + time.Duration(s.Indexes)*5*time.Millisecond
 }
 
 // ListDatabases is a query that prints the names of the databases that accept connections, as JSON.

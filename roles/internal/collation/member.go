@@ -93,6 +93,8 @@ func (m Member) ReadStatus(ctx context.Context, o *runner.Observer) (status runn
 	f := runner.Finding{Code: fault.CollationMismatch, Object: o.Host.Name}
 	changes := own.Compare(record.Libraries)
 	switch {
+	case !m.Node.TakesWrites() && record.Primary != "" && record.Rebuild == nil && len(changes) == 0:
+		// It has the primary's libraries, and loses its tags once it has replayed the rebuild.
 	case !m.Node.TakesWrites():
 		status.AddFindings(describeReplica(f, o.Host.Name, differing, changes))
 	case record.Primary != o.Host.Name:

@@ -77,7 +77,11 @@ func (a Affected) Sum() (sum pgcollation.Survey) {
 func (a Affected) String() string {
 	const maxNamed = 5
 	sum := a.Sum()
-	return fmt.Sprintf("%d indexes (%s, about %s) in %s", sum.Indexes,
+	noun := "indexes"
+	if sum.Indexes == 1 {
+		noun = "index"
+	}
+	return fmt.Sprintf("%d %s (%s, roughly %s) in %s", sum.Indexes, noun,
 		gauge.Bytes.Format(sum.Bytes), max(sum.RebuildTime().Round(time.Second), time.Second),
 		lists.JoinFirst(a.ListNames(), maxNamed))
 }

@@ -72,7 +72,7 @@ func (out *Outage) ReportFields(t *runner.Target, done string, more values.Field
 		done += ", after a switchover to " + out.Successor
 	}
 	if len(out.affected) > 0 {
-		done += fmt.Sprintf(", which rebuilt %d indexes on text", out.affected.Sum().Indexes)
+		done += ", which rebuilt the indexes on text"
 	}
 	if out.IsOngoing {
 		done += "; clients still could not write"
