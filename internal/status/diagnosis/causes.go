@@ -99,6 +99,8 @@ func listClientRules() table {
 		{connectionLimits(), isSuspect, poolQueues().with(fault.PoolerUnhealthy)},
 		{deniedLogins(), isAnywhere, codes(fault.PoolerNoServer)},
 		{codes(fault.DatabaseClosed), isAnywhere, codes(fault.PoolerLookupFailed)},
+		{codes(fault.CollationRebuild), isAnywhere,
+			codes(fault.LoginsRefused, fault.PoolerErrors, fault.PoolerNoServer, fault.PoolerLookupFailed)},
 
 		{join(brokenPooler(), brokenBalancer()), isSuspect, clientSymptoms()},
 		{codes(fault.BalancerNoPrimary, fault.BackendDisabled, fault.PoolerUnhealthy), isBrokenSuspect,
