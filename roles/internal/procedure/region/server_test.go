@@ -11,6 +11,7 @@ import (
 	"github.com/pgrun/pgrun/internal/host/controldata"
 	"github.com/pgrun/pgrun/internal/hostcmd/inert"
 	hostcmd "github.com/pgrun/pgrun/internal/hostcmd/region"
+	"github.com/pgrun/pgrun/internal/pg/pgcollation"
 	"github.com/pgrun/pgrun/internal/pg/wal"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
@@ -279,7 +280,11 @@ func (m *server) answerQuery(script string) string {
 		output, _ = json.Marshal(m.settings)
 	case has("patroni.dynamic.json") && m.isPrimary:
 		return m.side.etcd.Value(m.side.key("config"))
-	case has("datcollversion"), has("pg_stat_subscription"):
+	case has(pgcollation.ListDatabases):
+		return `["app"]`
+	case has("datcollversion"):
+		return "{}"
+	case has("pg_stat_subscription"):
 		return "[]"
 	case has("xact_start"):
 		return "null"
