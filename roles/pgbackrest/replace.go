@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"path"
 	"slices"
 	"strconv"
@@ -181,7 +182,10 @@ func warnOfFormerHosts(ctx context.Context, t *runner.Target) {
 	next := findSuccessor(ctx, t, former.Repositories)
 	since, lacksWAL := next.findLack(ctx, t, has)
 	for _, old := range gone {
-		t.Warn("%s", adviseOnFormerHost(t.Cluster, old))
+		server := modules.Request{URL: "tcp://" + net.JoinHostPort(old.Host, old.Port), Deadline: 2 * time.Second}
+		if _, err := t.Get(ctx, server); err == nil {
+			t.Warn("%s", adviseOnFormerHost(t.Cluster, old))
+		}
 		if moments := describeLostMoments(has, old, gone, since); moments != "" && lacksWAL {
 			t.Warn("%s", next.describeLoss(t, old, moments))
 		}
@@ -357,7 +361,7 @@ func adviseOnFormerHost(cluster string, old archive.Repository) advice.Text {
 	} else if old.Port != strconv.Itoa(defaultPort) { // 0.4.0 did not record guests
 		unless = " If it was a guest, the units below are its owner's: see \"Remove a guest\" in docs/shared-backup-host.md."
 	}
-	return advice.Format("the former backup host %s gets no more WAL, but its service and timers still run.%s Unless the "+
-		"host is lost, run `sudo systemctl disable --now pgbackrest%s $(ls /etc/systemd/system | "+
+	return advice.Format("the former backup host %s gets no more WAL, but its service still runs.%s To stop it and "+
+		"its timers, run `sudo systemctl disable --now pgbackrest%s $(ls /etc/systemd/system | "+
 		"grep -xE 'pgrun-(backup-[a-z]+|missing-wal)%[3]s.timer')` on %s", old.Name, unless, suffix, old.Host)
 }

@@ -140,11 +140,14 @@ func TestFormerBackupHostIsNamed(t *testing.T) {
 		`"name":"backup1","host":"10.0.0.31","port":"9000"`:           "",
 		`"name":"db2","host":"10.0.0.12","port":"8432"`:               "",
 		`"name":"backup1","host":"10.0.0.30","port":"8432"`:           "missing-wal).timer')` on 10.0.0.30",
+		`"name":"stopped","host":"10.0.0.29","port":"8432"`:           "",
 		`"name":"old","host":"10.0.0.30","port":"8433","guest":true`:  "--now pgbackrest-orders $(",
 		`"name":"of an old release","host":"10.0.0.30","port":"8433"`: "If it was a guest",
 	} {
 		c, h := newInventory(t, password), newMachine()
 		h.Put("/etc/pgbackrest/archive.json", `{"repositories":[{"hosted":true,`+former+`}]}`)
+		h.Serve("GET", "tcp://10.0.0.30:8432", 0, "")
+		h.Serve("GET", "tcp://10.0.0.30:8433", 0, "")
 		h.Say(nothing, "pgbackrest", "info")
 		steps, err := c.Apply(t, "db1", "pgbackrest", h, false)
 		got := strings.Join(steps.Warnings(), "\n")
