@@ -97,7 +97,8 @@ func withImport(catalog Catalog) Catalog {
 func withDowntime(catalog Catalog) Catalog {
 	actions := map[string]string{
 		"cluster": "stop-check stop-begin stop-services start-check start-begin start-services start-close " +
-			"destroy-check destroy-begin destroy-schedule destroy-services destroy-files destroy-close",
+			"destroy-check destroy-begin destroy-schedule destroy-services destroy-files destroy-close " +
+			"removable drain retire",
 		"patroni": "stop-check stop-pause stop-leader stop-members start-leader start-members " +
 			"destroy-check destroy-members",
 		"pgbackrest": "destroy-check destroy-backups",
@@ -158,6 +159,7 @@ func TestBuiltInPlaybooks(t *testing.T) {
 			{Name: "release"}, {Name: "reconnect"}, {Name: "recycle"},
 		}}
 		catalog := withClone(withReboots(withDowntime(withImport(withRebuild(builtInCatalog())))))
+		catalog = append(catalog, CatalogRole{Name: "pacemaker", Actions: []CatalogAction{{Name: "removable"}}})
 		book.Validate(append(withMajorUpgrade(append(withRegions(withQuorum(catalog)), pooler)),
 			CatalogRole{Name: "pgmonitor", Actions: []CatalogAction{{Name: "introduce"}, {Name: "forget"}}}), &problems)
 		if err := problems.Err(); err != nil || !book.BuiltIn || len(book.Plays) == 0 {

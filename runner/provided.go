@@ -16,7 +16,7 @@ type Turn struct {
 	Release func()
 }
 
-// Downtime describes a host that stop.yml or destroy.yml has taken out of service.
+// Downtime describes a host that stop.yml, destroy.yml or remove-node.yml has taken out of service.
 type Downtime struct {
 	// Refusal says why, and how to go on.
 	Refusal *advice.Problem
@@ -24,6 +24,8 @@ type Downtime struct {
 	Stopped bool
 	// Ending is set while start.yml is unfinished. Other runs are allowed then, because it may need a repair.
 	Ending bool
+	// Removed is set if remove-node.yml has taken the host out of its cluster. site.yml may bring it back.
+	Removed bool
 }
 
 // Login is a database role that applications and people connect as.

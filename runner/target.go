@@ -69,7 +69,7 @@ type Observer struct {
 	Installations func(ctx context.Context) ([]modules.Module, error)
 	// Evacuations, if set, returns how the host's roles prepare for a reboot, in registry order.
 	Evacuations func() []BoundEvacuation
-	// Footprints returns what the roles have on the host. It needs the scope Lifecycle.
+	// Footprints returns what the roles have on the host. It needs the scope Lifecycle, or a host that departs.
 	Footprints func(ctx context.Context) ([]Footprint, error)
 }
 

@@ -41,7 +41,8 @@ An action is an operation that a role runs in a separate play. The built-in play
   ` + "`close`" + ` checks the result.
 - ` + "`remove-node.yml`" + `: ` + "`removable`" + ` refuses an unsafe removal. ` + "`yield`" + ` switches over to
   another member. ` + "`leave`" + ` stops the host's services. ` + "`forget`" + ` and ` + "`remove`" + ` delete its
-  Patroni and etcd membership.
+  Patroni and etcd membership. ` + "`drain`" + ` takes a balancer out of service, and ` + "`retire`" + ` stops
+  all other services.
 - ` + "`rotate-ca.yml`" + `: ` + "`replaceable`" + ` refuses while a host is missing. ` + "`introduce`" + ` distributes
   the new CA, ` + "`sign`" + ` makes new keys and certificates, and ` + "`forget`" + ` of pki drops
   the old CA. ` + "`reload`" + ` and ` + "`reread`" + ` make the services read their changed files.

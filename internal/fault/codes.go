@@ -27,6 +27,7 @@ const (
 	DiskNearlyFull      Code = "disk-nearly-full"
 	DiskReadOnly        Code = "disk-read-only"
 	ForeignHost         Code = "foreign-host"
+	HostRemoved         Code = "host-removed"
 	PortInUse           Code = "port-in-use"
 	HelperUnusable      Code = "helper-unusable"
 	UnattendedRunFailed Code = "unattended-run-failed"

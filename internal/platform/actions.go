@@ -58,6 +58,9 @@ const HoldLimit = 30 * time.Second
 // ErrNobodyHolds is returned by Target.Hold with --local, where no other host is reachable.
 var ErrNobodyHolds = errors.New("with --local no other host can be contacted")
 
+// ActionLeave takes the host that a run removes out of the group of the action's role.
+const ActionLeave = "leave"
+
 // ActionStrike kills a service on its host to simulate a crash. The host restarts the service by itself. Only a step
 // with MayStrike may request it.
 const ActionStrike = "strike"

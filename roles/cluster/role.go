@@ -11,6 +11,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/regexp"
 	"github.com/pgrun/pgrun/internal/packages/versions"
+	"github.com/pgrun/pgrun/roles/internal/state/downtime"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -192,5 +193,7 @@ func (r *Role) Publish(*runner.View) any {
 	}
 }
 
-// Apply does nothing: this role only holds settings for other roles to read.
-func (r *Role) Apply(context.Context, *runner.Target) error { return nil }
+// Apply only takes a removed host back: this role holds settings for other roles to read.
+func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
+	return downtime.ForgetRemoval(ctx, t)
+}

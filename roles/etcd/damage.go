@@ -122,7 +122,11 @@ func (r *Role) showStatus(ctx context.Context, o *runner.Observer) (runner.Statu
 	if i < 0 {
 		return status, err
 	}
-	if damage := m.findDamage(ctx, o); len(damage) > 0 {
+	damage := m.findRemoval(ctx, o)
+	if len(damage) == 0 {
+		damage = m.findDamage(ctx, o)
+	}
+	if len(damage) > 0 {
 		down := status.Findings[i] // it explains the ports that the other members find closed
 		status.Findings = nil
 		if damage[0].Code == fault.EtcdNoQuorum { // that is the only fault, on every member

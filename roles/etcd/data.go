@@ -107,7 +107,7 @@ func (h dataCheck) checkMembership() error {
 			Next("to %s the data away, run `sudo systemctl stop etcd && sudo %s` on %s",
 				first, strings.Join(setAsideArgv(h.data, h.id.member), " "), h.me.Name).
 			Next("then, to add %s again, run `pgrun site.yml`", h.me.Name).
-			Next("or take %s out of the inventory's groups etcd and postgres", h.me.Name)
+			Next("or take %s out of the group etcd, and out of the inventory if it has left for good", h.me.Name)
 	case !responded && len(h.others) > 0 && h.PeerURL != "" && !api.IsAt(h.PeerURL, h.me.Peer):
 		return runner.Refusing("%s has data as the member at %s, but the inventory says %s", h.me.Name, h.PeerURL, h.me.Peer).
 			Because("no running member knows the new address").

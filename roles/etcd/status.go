@@ -89,6 +89,19 @@ func (m *member) findCauses(ctx context.Context, o *runner.Observer, unhealthy e
 	return findings, silent
 }
 
+// findRemoval explains a member that remove-node.yml has stopped, and that site.yml would refuse to start.
+func (m *member) findRemoval(ctx context.Context, o *runner.Observer) []runner.Finding {
+	if u, _ := o.Unit(ctx, unit); u == nil || u.UnitFileState != "disabled" {
+		return nil
+	}
+	wrong := m.refuseWrongData(ctx, o)
+	if !runner.IsRefused(wrong) {
+		return nil
+	}
+	f := runner.Finding{Code: fault.EtcdWrongData, Layer: runner.LayerEtcd, Kind: runner.FaultCause}
+	return []runner.Finding{observe.FromError(f, wrong)}
+}
+
 // isSlow reports whether a request has timed out at a member that has joined its cluster since its start.
 func isSlow(ctx context.Context, o *runner.Observer, failure error) bool {
 	_, timedOut := errors.AsType[*neterr.NoAnswerError](failure)

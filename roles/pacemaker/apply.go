@@ -12,6 +12,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/regexp"
+	"github.com/pgrun/pgrun/internal/service/naming"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/packaged"
@@ -94,6 +95,7 @@ func (r *Role) Actions() []runner.Action {
 	return append(observe.WithStatus(service.Actions(r.serviceSpec), virtual.Observe), r.startableAction(),
 		runner.Action{Name: "check", Unanimous: true, Do: r.checkAddresses},
 		runner.Action{Name: "verify", Do: r.loadResources},
+		runner.Action{Name: "removable", Takes: naming.Departs(), Unanimous: true, Do: checkRemovable},
 	)
 }
 

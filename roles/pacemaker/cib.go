@@ -35,7 +35,7 @@ func (r *Role) loadResources(ctx context.Context, t *runner.Target) error {
 	if err := t.Ensure(ctx, modules.Func{Name: "resources of the cluster",
 		Find: func(ctx context.Context, o modules.Reader) (*modules.Change, error) {
 			return r.diffCIB(ctx, o, t.View)
-		}}); err != nil {
+		}}, forgetFormerNodes(t.View)); err != nil {
 		return err
 	}
 	return virtual.Verify(ctx, t)

@@ -2,6 +2,7 @@ package pacemaker_test
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -42,7 +43,10 @@ func setOnline(h *fake.Host, quorum string, names ...string) {
 	for _, name := range names {
 		text += `<node name="` + name + `" online="true" pending="false"/>`
 	}
-	h.Say(text+`<node name="lost" online="false" pending="false"/></nodes></pacemaker-result>`, "crm_mon", "--output-as", "xml")
+	if !slices.Contains(names, "lb3") {
+		text += `<node name="lb3" online="false" pending="false"/>`
+	}
+	h.Say(text+`</nodes></pacemaker-result>`, "crm_mon", "--output-as", "xml")
 }
 
 func TestTheClusterIsConfiguredOnce(t *testing.T) {

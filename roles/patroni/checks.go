@@ -221,6 +221,7 @@ func (own installedConfig) refuseFormerProxies(ctx context.Context, t *runner.Ta
 					proxy.unit, address, proxy.group).
 					Because("PostgreSQL would reject these clients").
 					Next("correct the inventory").
+					Next("or, to retire that host, add it back, and run `pgrun remove-node.yml -e host=NAME`").
 					Next("or, when no client uses it any more, run `%s` on %s", proxy.end, address)
 			}
 		}

@@ -45,7 +45,7 @@ func TestForget(t *testing.T) {
 						t.Errorf("%v, want %q", err, c.want)
 					}
 					if warned := strings.Contains(fmt.Sprint(steps.Warnings()),
-						"db3 has left the cluster but is still in the inventory. Remove it from the groups etcd and postgres. Until "+
+						"db3 has left the cluster but is still in the inventory. Take it out, and run `pgrun site.yml`. Until "+
 							"then site.yml refuses, since the host's etcd data belongs to a removed member. To add the host again, move "+
 							"away /var/lib/etcd/orders on that host"); warned != c.warned {
 						t.Errorf("warned: %q", steps.Warnings())
@@ -321,38 +321,22 @@ func TestALeaderDoesNotLeave(t *testing.T) {
 	}
 }
 
-// A host that is not a member, and was not meant to be, is a mistake: the run
-// would succeed and remove nothing.
-func TestOnlyAMemberIsTakenOut(t *testing.T) {
-	const none = "lb1 is in neither of the groups etcd and postgres: neither etcd nor Patroni has such a member. " +
-		"The members are db1, db2, db3"
-	for _, c := range []struct {
-		host, listed  string // by etcd
-		want, warning string
-		sections      map[string]string
-	}{
-		{host: "lb1", warning: "lb1 is not a member of Patroni or etcd. It loses its access to etcd",
-			sections: map[string]string{"pki": memberTLSSection(t)}},
-		{host: "lb1", want: none},
-		{host: "lb1", listed: "lb1"},
-		{host: "db9", warning: `neither Patroni nor the inventory knows a host "db9"`},
-	} {
+// A host that is not a member may have other services to stop. Only one that nobody knows gets a warning.
+func TestRemovalOfAHostThatIsNoMember(t *testing.T) {
+	for host, want := range map[string]string{"lb1": "", "db9": `neither Patroni nor the inventory knows a host "db9"`} {
 		s, m := newStore(), newMachine(t, "db1")
-		s.list("db1", "db2", "db3", c.listed)
 		s.serve(m)
 		m.serve("db1")
 		for _, name := range []string{"db1", "db2", "db3"} {
 			s.put(membersKey+name, "{}", "")
 		}
-		in := threeMembers(c.sections)
-		in.Given = map[string]string{"host": c.host}
+		in := threeMembers(nil)
+		in.Given = map[string]string{"host": host}
 		target, steps := in.Target(t, "db1", "patroni", m, false)
 		err := in.Action(t, "db1", "patroni", "removable").Do(t.Context(), target)
-		if c.want == "" && err != nil || c.want != "" && (!runner.IsRefused(err) || !strings.Contains(err.Error(), c.want)) {
-			t.Errorf("%s: %v, want %q", c.host, err, c.want)
-		}
-		if warned := strings.Join(steps.Warnings(), "; "); !strings.Contains(warned, c.warning) || c.warning == "" && warned != "" {
-			t.Errorf("%s: warns %q", c.host, warned)
+		warned := strings.Join(steps.Warnings(), "; ")
+		if err != nil || !strings.Contains(warned, want) || want == "" && warned != "" {
+			t.Errorf("%s: %v, warns %q", host, err, warned)
 		}
 	}
 }

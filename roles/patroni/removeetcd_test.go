@@ -12,7 +12,7 @@ import (
 )
 
 // newEtcdClient returns db1, whose Patroni is configured with these hosts of etcd. The members are db1, db2 and old.
-func newEtcdClient(t *testing.T, hosts string) *machine {
+func newEtcdClient(t *testing.T, hosts string) (*machine, *store) {
 	s, m := newStore(), newMachine(t, "db1")
 	s.list("db1", "db2", "old")
 	for i, member := range s.Members {
@@ -22,7 +22,7 @@ func newEtcdClient(t *testing.T, hosts string) *machine {
 	s.serve(m)
 	m.Put("/etc/patroni/config.yml", "etcd3: {hosts: ["+hosts+"]}\n")
 	m.serve("db1")
-	return m
+	return m, s
 }
 
 func TestRemovalIsCheckedFirst(t *testing.T) {
@@ -36,7 +36,8 @@ func TestRemovalIsCheckedFirst(t *testing.T) {
 		{"old", both, "[db1]", ""},
 		{"old", onlyOld, "[db1]", "Patroni on db1 would lose etcd together with old"},
 	} {
-		m, in := newEtcdClient(t, c.etcd), threeMembers(nil)
+		m, _ := newEtcdClient(t, c.etcd)
+		in := threeMembers(nil)
 		state := revision.State{Latest: revision.Origin{ID: "1"},
 			Values: map[string]revision.Value{"groups.postgres": {Text: c.recorded}}}
 		if err := revision.Write(t.Context(), m, "orders", revision.Record{State: state}); err != nil {
@@ -53,18 +54,63 @@ func TestRemovalIsCheckedFirst(t *testing.T) {
 }
 
 func TestPatroniRestartsOnlyIfItMayLackEtcd(t *testing.T) {
-	for _, c := range []struct {
-		host    string
-		started time.Duration // after its configuration was written
-		isDue   bool
-	}{{"old", -time.Hour, true}, {"old", time.Hour, false}, {"db3", -time.Hour, false}} {
-		m, in := newEtcdClient(t, "'10.0.0.11:2379'"), threeMembers(nil)
-		m.SetUnit(modules.Unit{Name: "patroni.service", ActiveState: "active", InvocationID: "1",
-			Started: m.Now().Add(c.started)})
+	const one, two, old, gone = `"10.0.0.11:2379"`, `"10.0.0.12:2379"`, `"10.0.0.13:2379"`, `"10.0.0.9:2379"`
+	for name, c := range map[string]struct {
+		action, host, started string
+		isFresh, isDue        bool
+	}{
+		"its start is unknown":            {action: "reread-etcd", host: "old", isDue: true},
+		"it has read its configuration":   {action: "reread-etcd", host: "old", isFresh: true},
+		"the member has another name":     {action: "reread-etcd", host: "db3", isDue: true},
+		"no member leaves":                {action: "reread-etcd", host: "lb1"},
+		"it knows a member of any quorum": {action: "reread-etcd", host: "old", started: one + "," + old},
+		"it knows only the departing one": {action: "reread-etcd", host: "old", started: old, isDue: true},
+		"etcd has grown":                  {action: "replace", started: one},
+		"one of three has moved":          {action: "replace", started: one + "," + two + "," + gone},
+		"two of three have moved":         {action: "replace", started: one + "," + gone, isDue: true},
+		"site.yml does not guess":         {action: "replace"},
+	} {
+		m, _ := newEtcdClient(t, one+","+two+","+old)
+		unit := modules.Unit{Name: "patroni.service", ActiveState: "active", InvocationID: "1"}
+		if unit.Started = m.Now().Add(-time.Hour); c.isFresh {
+			unit.Started = m.Now().Add(time.Hour)
+		}
+		m.SetUnit(unit)
+		if c.started != "" {
+			m.Put("/run/pgrun/patroni-etcd.json", `{"invocation":"1","hosts":[`+c.started+`]}`)
+		}
+		in := threeMembers(nil)
 		in.Given = map[string]string{"host": c.host}
-		why, err := in.Action(t, "db1", "patroni", "reread-etcd").Due(t.Context(), in.Observer(t, "db1", "patroni", m))
+		why, err := in.Action(t, "db1", "patroni", c.action).Due(t.Context(), in.Observer(t, "db1", "patroni", m))
 		if err != nil || (why != "") != c.isDue {
-			t.Errorf("%+v: %q, %v", c, why, err)
+			t.Errorf("%s: %q, %v", name, why, err)
+		}
+	}
+}
+
+func TestPatroniIsNotKilledWhileItIsNeeded(t *testing.T) {
+	prefix := strings.TrimSuffix(membersKey, "members/")
+	for name, c := range map[string]struct{ leader, config, state, want string }{
+		"healthy":          {leader: "db2"},
+		"no leader":        {want: "there is no leader"},
+		"a promotion":      {leader: "db3", want: "db3 does not run as the leader yet"},
+		"a crash recovery": {leader: "db2", state: "stopped", want: "its PostgreSQL is not running (stopped)"},
+		"a restore":        {config: `{"pause":true}`, state: "stopped"},
+		"a paused copy":    {config: `{"pause":true}`, state: "creating replica", want: "is not running"},
+	} {
+		m, s := newEtcdClient(t, "")
+		m.serve("db2")
+		if s.put(prefix+"config", c.config, ""); c.leader != "" {
+			s.put(prefix+"leader", c.leader, "")
+		}
+		if c.state != "" {
+			m.Serve("GET", "http://10.0.0.11:8008/patroni", 200, `{"role":"replica","state":"`+c.state+`"}`)
+		}
+		in := threeMembers(nil)
+		err := in.Action(t, "db1", "patroni", "reread-etcd").Gate(t.Context(), in.Observer(t, "db1", "patroni", m))
+		isRefused := runner.IsRefused(err) && strings.Contains(err.Error(), c.want)
+		if c.want == "" && err != nil || c.want != "" && !isRefused {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }

@@ -38,7 +38,8 @@ func TestRunningClusterGetsCertificates(t *testing.T) {
 	}{
 		{first, []string{
 			"mkdir /etc/ssl/pgrun", "write /etc/ssl/pgrun/ca.crt", "write /etc/ssl/pgrun/postgres.key", "write /etc/ssl/pgrun/postgres.crt",
-			"write /run/pgrun/units/patroni.service.former", "write /etc/patroni/config.yml", "job reload patroni.service",
+			"write /run/pgrun/units/patroni.service.former", "write /run/pgrun/patroni-etcd.json",
+			"write /etc/patroni/config.yml", "job reload patroni.service",
 			"exec journalctl", "remove /run/pgrun/units/patroni.service.former", "write /run/pgrun/units/patroni.service.json",
 		}},
 		{first, nil},

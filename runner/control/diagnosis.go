@@ -173,7 +173,8 @@ type statusRun struct {
 
 func (r *run) startStatusRun(ctx context.Context, ended diagnosis.Run) *statusRun {
 	s := &statusRun{}
-	s.run = newRun(ctx, r.plan.statusPlan(ctx, ended), Operator{Report: func(e runner.Event) {
+	plan := r.plan.statusPlan(ctx, ended, r.findRemainingGroups())
+	s.run = newRun(ctx, plan, Operator{Report: func(e runner.Event) {
 		if diagnosis.IsFault(e) {
 			s.faults = append(s.faults, e)
 		}
@@ -241,7 +242,7 @@ func (p *Plan) newReadOnlyPlan() *Plan {
 }
 
 // statusPlan returns the plan of `pgrun status` for the hosts to diagnose.
-func (p *Plan) statusPlan(ctx context.Context, ended diagnosis.Run) *Plan {
+func (p *Plan) statusPlan(ctx context.Context, ended diagnosis.Run, stays *wire.Membership) *Plan {
 	s := p.newReadOnlyPlan()
 	s.within = p
 	for _, entry := range p.options.Registry {
@@ -265,7 +266,7 @@ func (p *Plan) statusPlan(ctx context.Context, ended diagnosis.Run) *Plan {
 		s.Hosts = append(s.Hosts, host)
 		s.buildSetup(ctx, p.fleet.byName[host])
 		setup := s.setups[host]
-		setup.LeftOut = ended.Removed
+		setup.LeftOut, setup.Stays = ended.Removed, stays
 		s.setups[host] = setup
 		if connection, known := p.connections[host]; known { // it may have the remote_user of a play
 			s.connections[host] = connection

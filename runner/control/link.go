@@ -45,6 +45,7 @@ type link struct {
 	calling     sync.Mutex                  // held while a request is in flight
 	progress    progress
 	downtime    *runner.Failure // see wire.Ready
+	isRemoved   bool            // see wire.Ready
 	release     string          // likewise
 	applied     []byte          // the body of Ready
 
@@ -290,6 +291,7 @@ func (l *link) sendSetup(ctx context.Context, peers [][]runner.Peer, setup wire.
 		return &workerFailure{reply.Ready.Failure}
 	}
 	l.downtime, l.release, l.applied = reply.Ready.Downtime, reply.Ready.Release, reply.Body
+	l.isRemoved = reply.Ready.IsRemoved
 	return nil
 }
 

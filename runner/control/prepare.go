@@ -315,7 +315,7 @@ func (p *Plan) sectionsFor(m *member) []string {
 	for _, role := range p.rolesOf[m.host.Name] {
 		add(role)
 	}
-	needsAll := p.hasScope(platform.Lifecycle)
+	needsAll := p.hasScope(platform.Lifecycle) || m.host.Name == p.removedHost
 	for _, entry := range p.options.Registry {
 		if needsAll && entry.On(m.peer) {
 			add(entry.Name)

@@ -76,7 +76,8 @@ func (r *run) stateReaders() []*link {
 	for _, hosts := range r.byCluster(r.plan.Hosts) {
 		// Hosts with cluster.guest_of cannot reach etcd.
 		links := slices.DeleteFunc(r.activeLinks(hosts), func(l *link) bool {
-			return r.plan.setups[l.host].TasksOnly || r.plan.isInvited(l.host) || r.plan.fleet.byName[l.host].peer.Guest()
+			return l.isRemoved || r.plan.setups[l.host].TasksOnly || r.plan.isInvited(l.host) ||
+				r.plan.fleet.byName[l.host].peer.Guest()
 		})
 		// Prefer an etcd member, which reads fastest.
 		near := slices.IndexFunc(links, func(l *link) bool { return registry[i].On(r.plan.fleet.byName[l.host].peer) })

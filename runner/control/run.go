@@ -132,6 +132,7 @@ func (r *run) executePlan(ctx context.Context) {
 	r.quiet = len(r.plan.applies) > 0 && len(r.plan.tasked) == 0 &&
 		!r.plan.hasScope(runner.AllHosts|runner.OneCluster|platform.BothSides)
 	r.mu.Unlock()
+	r.skipRemovedHosts()
 	r.guardDowntime()
 	r.guardSplitBrain(ctx)
 	r.guardProcedures(ctx)

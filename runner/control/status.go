@@ -24,9 +24,9 @@ func (r *run) collectStatus(ctx context.Context) {
 	r.querySides(ctx)
 	r.reportSplitBrain()
 	r.reportUnknownRegions()
-	readers := r.stateReaders()
+	readers, removed := r.stateReaders(), r.listRemovedHosts()
 	r.forEach(r.activeLinks(r.plan.Hosts), func(l *link) {
-		request := wire.Request{Journal: slices.Contains(readers, l)}
+		request := wire.Request{Journal: slices.Contains(readers, l), Removed: removed}
 		if setup := r.plan.setups[l.host]; r.inspects {
 			request.Inspect = &setup
 			l.inspections.Add(1)
@@ -61,7 +61,7 @@ func (r *run) compareRecords() {
 	}
 	for _, hosts := range r.byCluster(r.plan.Hosts) {
 		cluster := r.plan.Cluster(hosts[0])
-		for _, e := range diagnosis.FindBrokenPromises(r.plan.describeLayout(cluster), byCluster[cluster], hosts) {
+		for _, e := range diagnosis.FindBrokenPromises(r.describeLayout(cluster), byCluster[cluster], hosts) {
 			r.emitEvent(e)
 		}
 	}
@@ -70,15 +70,18 @@ func (r *run) compareRecords() {
 // reportLayouts reports what the inventory promises for each cluster, whichever of its hosts the run includes.
 func (r *run) reportLayouts() {
 	for _, hosts := range r.byCluster(r.plan.Hosts) {
-		r.emitEvent(record.Event(hosts[0], r.plan.describeLayout(r.plan.Cluster(hosts[0]))))
+		r.emitEvent(record.Event(hosts[0], r.describeLayout(r.plan.Cluster(hosts[0]))))
 	}
 }
 
-func (p *Plan) describeLayout(cluster string) observed.Layout {
-	groups := p.fleet.clusters[cluster]
+func (r *run) describeLayout(cluster string) observed.Layout {
+	groups, removed := r.plan.fleet.clusters[cluster], r.listRemovedHosts()
+	list := func(group string) []string {
+		isRemoved := func(host string) bool { return slices.Contains(removed, host) }
+		return slices.DeleteFunc(runner.Names(groups[group]), isRemoved)
+	}
 	layout := observed.Layout{
-		Members: runner.Names(groups["postgres"]), Etcd: runner.Names(groups["etcd"]),
-		Balancers: runner.Names(groups["balancers"]), BackupHosts: runner.Names(groups[runner.Backups]),
+		Members: list("postgres"), Etcd: list("etcd"), Balancers: list("balancers"), BackupHosts: list(runner.Backups),
 	}
 	for _, peer := range groups[""] {
 		isShared := func(endpoint runner.Door) bool { return endpoint.Shared }

@@ -23,13 +23,14 @@ func (s *session) answerSetup(ctx context.Context, setup *wire.Setup) *wire.Read
 	if err := s.applySetup(ctx, setup); err != nil {
 		return &wire.Ready{Failure: s.engine.Failure(err)}
 	}
-	if down := s.readDowntime(ctx); down != nil && !down.Ending {
+	down := s.readDowntime(ctx)
+	if down != nil && !down.Ending && !down.Removed {
 		return &wire.Ready{Downtime: s.engine.Failure(down.Refusal)}
 	}
 	if !setup.Shows {
 		s.foreign = s.refuseForeign(ctx)
 	}
-	return &wire.Ready{Downtime: s.engine.Failure(s.foreign)}
+	return &wire.Ready{Downtime: s.engine.Failure(s.foreign), IsRemoved: down != nil && down.Removed}
 }
 
 func (s *session) refuseForeign(ctx context.Context) error {
@@ -58,6 +59,9 @@ func (s *session) reportDowntime(ctx context.Context) bool {
 	class := runner.Finding{Code: fault.ProcedureUnfinished, Layer: runner.LayerProcedure, Kind: runner.FaultCause}
 	if down.Stopped {
 		class.Code, class.Stopped = fault.ClusterStopped, true
+	}
+	if down.Removed {
+		class.Code, class.Layer = fault.HostRemoved, runner.LayerMachine
 	}
 	s.reportRefusal("", class, down.Refusal)
 	return !down.Ending

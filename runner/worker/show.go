@@ -20,9 +20,7 @@ func (s *session) reportFaults(ctx context.Context, r wire.Request) *runner.Fail
 	fresh := newSession(w, s.box)
 	fresh.partner, fresh.failed = s.partner, r.Failed
 	fresh.controller = s.controller // only s receives the answers
-	fresh.peers = slices.DeleteFunc(slices.Clone(s.peers), func(p runner.Peer) bool {
-		return slices.Contains(r.Inspect.LeftOut, p.Name)
-	})
+	fresh.peers = listRemaining(s.peers, r.Inspect)
 	fresh.engine.Send = func(e runner.Event) {
 		_, isVirtualIP := record.Parse[observed.VirtualIP](e)
 		_, isPool := record.Parse[observed.Pool](e)
@@ -38,10 +36,26 @@ func (s *session) reportFaults(ctx context.Context, r wire.Request) *runner.Fail
 	return fresh.reportStatuses(ctx, r)
 }
 
+// listRemaining returns the peers as the inventory will have them once the removed hosts are taken out of it.
+func listRemaining(peers []runner.Peer, setup *wire.Setup) (remaining []runner.Peer) {
+	for _, p := range peers {
+		if setup.Stays != nil && p.Name == setup.Stays.Host {
+			p.Groups = setup.Stays.Groups
+		} else if slices.Contains(setup.LeftOut, p.Name) {
+			continue
+		}
+		remaining = append(remaining, p)
+	}
+	return remaining
+}
+
 // reportStatuses checks the status of several roles in parallel and reports the results in order.
 func (s *session) reportStatuses(ctx context.Context, r wire.Request) *runner.Failure {
 	if s.reportDowntime(ctx) || hasStatus(r.Show) && s.reportForeign(ctx) {
 		return s.reportHistory(ctx, r.Show)
+	}
+	if len(r.Removed) > 0 {
+		s.peers = listRemaining(s.peers, &wire.Setup{LeftOut: r.Removed})
 	}
 	s.statusChecks = map[actionName]*statusCheck{}
 	defer func() { s.statusChecks, s.silent = nil, nil }()

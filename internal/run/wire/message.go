@@ -32,6 +32,8 @@ type Request struct {
 	Journal bool    `json:"journal,omitempty"` // with Show: also report a procedure in progress
 	// Inspect, with Show, is a read-only setup that is used in place of the run's. The host then reports only faults.
 	Inspect *Setup `json:"inspect,omitempty"`
+	// Removed, with Show, names the hosts that have left the cluster but are still in the inventory.
+	Removed []string `json:"removed,omitempty"`
 
 	// Quiet may accompany any work. It is set while no host has changed anything, so reads need not be repeated.
 	Quiet bool `json:"quiet,omitempty"`
@@ -78,6 +80,8 @@ type Setup struct {
 	Patience time.Duration     `json:"patience"`
 	Given    map[string]string `json:"given,omitempty"`    // variables for actions
 	LeftOut  []string          `json:"left_out,omitempty"` // hosts of the cluster that --limit excludes
+	// Stays, in a diagnosis, is a host of LeftOut that has left only some of its groups.
+	Stays *Membership `json:"stays,omitempty"`
 
 	// SecretSettings names the settings whose values diffs and reasons hide.
 	SecretSettings []string `json:"secret_settings,omitempty"`
@@ -199,11 +203,19 @@ type Hello struct {
 	PID int `json:"pid"`
 }
 
+// Membership is a host with its groups.
+type Membership struct {
+	Host   string   `json:"host"`
+	Groups []string `json:"groups"`
+}
+
 // Ready answers Setup.
 type Ready struct {
 	Failure *runner.Failure `json:"failure,omitempty"` // the host is locked, or a section does not decode
 	// Downtime is the refusal for a run that needs the host in service.
 	Downtime *runner.Failure `json:"downtime,omitempty"`
+	// IsRemoved is set if an earlier run has taken the host out of its cluster.
+	IsRemoved bool `json:"is_removed,omitempty"`
 	// Release is the release of pgrun that has set the host up, or "".
 	Release string `json:"release,omitempty"`
 }

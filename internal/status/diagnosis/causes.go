@@ -36,6 +36,8 @@ func listHostRules() table {
 		{codes(fault.SSHFailed), isOnlySuspect, symptoms()},
 		{lostConnections().with(fault.SSHFailed), isAnywhere, unexplained()},
 
+		{codes(fault.HostRemoved), sharesSuspect, symptoms()},
+		{codes(fault.HostRemoved), isAnywhere, codes(fault.MetricsMissing)}, // Prometheus still has its targets
 		{codes(fault.ForeignHost), sharesSuspect, symptoms()},
 		{codes(fault.ForeignHost), isAnywhere, codes(fault.NotInstalled, fault.FileMissing, fault.CertificateMissing,
 			fault.HelperUnusable, fault.PortInUse)}, // of its balancers and backup hosts

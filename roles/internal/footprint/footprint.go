@@ -30,6 +30,27 @@ func Timer(name string, files ...string) runner.Footprint {
 	return runner.Footprint{Stage: runner.StageSchedule, Units: []string{timer}, Files: append(own, files...)}
 }
 
+// Find returns the footprints that pgrun has set up on the host.
+func Find(ctx context.Context, o *runner.Observer) (own []runner.Footprint, _ error) {
+	all, err := o.Footprints(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range all {
+		if f.Proof != "" {
+			proof, err := modules.Lookup(ctx, o, f.Proof)
+			if err != nil {
+				return nil, err
+			}
+			if proof == nil {
+				continue
+			}
+		}
+		own = append(own, f)
+	}
+	return own, nil
+}
+
 // ListPrefixed returns the paths in a directory whose names have a prefix. A missing directory has none.
 func ListPrefixed(ctx context.Context, r modules.Reader, dir, prefix string) (paths []string, _ error) {
 	names, err := r.ReadDir(ctx, dir)

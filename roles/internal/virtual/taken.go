@@ -93,6 +93,7 @@ func RefuseFormer(ctx context.Context, t *runner.Target, known []netip.Addr, uni
 		if published.Serves(ctx, t, address) {
 			return runner.Refusing("a balancer at %s still runs, but the inventory has no balancer at that address", address).
 				Because("that balancer would take %s too", published).Next("correct the address in the inventory").
+				Next("or, to retire that balancer, add it back, and run `pgrun remove-node.yml -e host=NAME`").
 				Next("or, if the balancer has left, first run `sudo systemctl disable --now %s haproxy` on %s", units, address)
 		}
 	}

@@ -49,6 +49,17 @@ func (m Member) IsCalled(host string) bool {
 	})
 }
 
+// IsHost is like IsCalled, and also knows a member with another name by the address of the inventory's host.
+func (m Member) IsHost(v *runner.View, host string) bool {
+	return m.IsCalled(host) || slices.ContainsFunc(v.Group("etcd"), func(p runner.Peer) bool {
+		if p.Name != host {
+			return false
+		}
+		published, _ := PublishedBy(p)
+		return m.At(published.Peer)
+	})
+}
+
 // Hex formats an ID as etcdctl does.
 func Hex(id uint64) string { return strconv.FormatUint(id, 16) }
 

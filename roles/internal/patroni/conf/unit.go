@@ -185,6 +185,11 @@ func Step(content []byte) modules.Module {
 		if err != nil || change == nil || !bytes.HasPrefix(change.Before, []byte(Written)) {
 			return change, err
 		}
+		write := change.Apply
+		change.Apply = func(ctx context.Context, h modules.Host) error {
+			_ = recordStartedEtcd(ctx, h) // without the record, a removal restarts Patroni to be sure
+			return write(ctx, h)
+		}
 		change.Before = markMovedParameters(change.Before, change.After)
 		change.Before, change.After = withoutBootstrap(change.Before), withoutBootstrap(change.After)
 		if bytes.Equal(change.Before, change.After) {

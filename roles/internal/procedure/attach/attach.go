@@ -3,16 +3,18 @@
 package attach
 
 import (
+	"slices"
 	"time"
 
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/procedure/reboot"
+	"github.com/pgrun/pgrun/roles/internal/procedure/removenode"
 	"github.com/pgrun/pgrun/roles/internal/procedure/stopstart"
 	"github.com/pgrun/pgrun/roles/os"
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Cluster attaches stop.yml, start.yml and destroy.yml, whose steps cover all roles of a host.
+// Cluster attaches stop.yml, start.yml, destroy.yml and the steps of remove-node.yml that cover all roles of a host.
 func Cluster(section runner.Role) runner.Role { return clusterRole{section.(*cluster.Role)} }
 
 type clusterRole struct{ *cluster.Role }
@@ -20,7 +22,7 @@ type clusterRole struct{ *cluster.Role }
 func (clusterRole) Procedures() []runner.Procedure { return stopstart.Procedures() }
 
 func (r clusterRole) Actions() []runner.Action {
-	return append(r.Role.Actions(), stopstart.Actions()...)
+	return slices.Concat(r.Role.Actions(), stopstart.Actions(), removenode.HostActions())
 }
 
 // OS attaches reboot.yml and system-upgrade.yml.

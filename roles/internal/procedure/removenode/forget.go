@@ -50,15 +50,19 @@ func (r Removal) runForget(ctx context.Context, t *runner.Target) error {
 // warnOfInventory warns that the departing host is still in the inventory, and explains what the next run would do.
 func warnOfInventory(t *runner.Target, departing string) {
 	for _, p := range t.Peers() {
-		if p.Name != departing || t.Check || !p.In("postgres") && !p.In("etcd") {
+		if p.Name != departing || t.Check || t.Tagged && !p.In("postgres") || !p.In("postgres") && !p.In("etcd") {
 			continue
+		}
+		if t.Tagged {
+			t.Warn("%s has left Patroni but is still in the inventory. Take it out of the group postgres", departing)
+			return
 		}
 		next := "site.yml would add it again"
 		if known, ok := api.PublishedBy(p); ok {
 			next = fmt.Sprintf("site.yml refuses, since the host's etcd data belongs to a removed member. To add the host "+
 				"again, move away %s on that host and run site.yml", known.DataDir)
 		}
-		t.Warn("%s has left the cluster but is still in the inventory. Remove it from the groups etcd and postgres. Until "+
+		t.Warn("%s has left the cluster but is still in the inventory. Take it out, and run `pgrun site.yml`. Until "+
 			"then %s", departing, next)
 	}
 }

@@ -21,7 +21,13 @@ func (r Removal) checkHost(ctx context.Context, t *runner.Target) error {
 	if err := r.checkKnown(ctx, t); err != nil {
 		return err
 	}
-	return refuseLastEndpoint(ctx, t.Observer)
+	if err := refuseLastEndpoint(ctx, t.Observer); err != nil {
+		return err
+	}
+	if why, err := rereadDue(ctx, t.Observer, listAfterRemoval); err != nil || why == "" {
+		return err
+	}
+	return r.refuseBusyPatroni(ctx, t.Observer)
 }
 
 // checkKnown refuses a name that the cluster has never had. Otherwise a typo would look like a finished removal, and

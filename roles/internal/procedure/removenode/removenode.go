@@ -1,5 +1,4 @@
-// Package removenode removes a host from a Patroni cluster, whether the host is running, is lost, or was only a key in
-// etcd.
+// Package removenode removes a host from its cluster, whether the host is running, is lost, or was only a key in etcd.
 package removenode
 
 import (
@@ -10,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/naming"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
@@ -45,7 +43,8 @@ func (r Removal) Actions() []runner.Action {
 		{Name: "leave", Takes: takes, OneByOne: true, Due: r.leaveDue, Gate: r.removeGate, Settle: member.Settle,
 			Do: r.runLeave},
 		{Name: "forget", Takes: takes, Unanimous: true, Do: r.runForget},
-		{Name: "reread-etcd", Takes: takes, OneByOne: true, Due: rereadDue, Rank: member.RankLeaderLast, Do: runReread},
+		r.rereadAction(runner.Action{Name: "reread-etcd", Takes: takes}, listAfterRemoval),
+		r.rereadAction(runner.Action{Name: "replace"}, listAfterMoves),
 	}
 }
 
@@ -100,7 +99,11 @@ func (r Removal) checkRemovable(ctx context.Context, t *runner.Target) error {
 	}
 	departing := member.Named(removevars.Departing(t.Observer), member.SortedNames(keys))
 	if _, known := keys[departing]; !known {
-		return refuseNonMember(ctx, t, departing, strings.Join(shownNames(keys), ", "))
+		if !slices.Contains(runner.Names(t.Peers()), departing) {
+			t.Warn("neither Patroni nor the inventory knows a host %q in %s; members are %s", departing, t.Cluster,
+				strings.Join(shownNames(keys), ", "))
+		}
+		return nil
 	}
 	return health.RefuseFindings(r.observeCluster(ctx, t.Observer).Findings())
 }
@@ -128,35 +131,6 @@ func (r Removal) checkDeparting(ctx context.Context, t *runner.Target) error {
 		return nil
 	}
 	return outage.PrepareDeparture(ctx, t)
-}
-
-// refuseNonMember handles the removal of a host that Patroni does not know. It refuses if the host is in the inventory
-// but has no part in Patroni or etcd.
-func refuseNonMember(ctx context.Context, t *runner.Target, name, members string) error {
-	i := slices.IndexFunc(t.Peers(), func(p runner.Peer) bool { return p.Name == name })
-	if i < 0 {
-		t.Warn("neither Patroni nor the inventory knows a host %q in %s; members are %s", name, t.Cluster, members)
-		return nil
-	}
-	if p := t.Peers()[i]; p.In("postgres") || p.In("etcd") {
-		return nil // an earlier run may have removed it
-	}
-	_, list, err := api.Of(t.View, t.Get).Members(ctx)
-	if err != nil {
-		return runner.Refusing("cannot list etcd's members: %w", err)
-	}
-	if slices.ContainsFunc(list, func(m api.Member) bool { return m.Name == name }) {
-		return nil
-	}
-	// A client of etcd, such as a load balancer, can be removed too.
-	if slices.ContainsFunc(t.Peers()[i].Certificates(), func(c runner.Certificate) bool { return c.Client }) {
-		t.Warn("%s is not a member of Patroni or etcd. It loses its access to etcd, and its services keep running until "+
-			"you stop them",
-			name)
-		return nil
-	}
-	return runner.Refusing("%s is in neither of the groups etcd and postgres", name).
-		Because("neither etcd nor Patroni has such a member. The members are %s", members)
 }
 
 func (r Removal) removeGate(ctx context.Context, o *runner.Observer) error {

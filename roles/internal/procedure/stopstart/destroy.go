@@ -19,7 +19,7 @@ func planDestroy(ctx context.Context, t *runner.Target) (record downtime.Record,
 	if record, err = downtime.Read(ctx, t, t.Cluster); err != nil {
 		return record, nil, err
 	}
-	all, err := findFootprints(ctx, t.Observer)
+	all, err := footprint.Find(ctx, t.Observer)
 	if err != nil {
 		return record, nil, err
 	}

@@ -32,7 +32,7 @@ func planStop(ctx context.Context, t *runner.Target) (downtime.Record, error) {
 	if err != nil {
 		return record, err
 	}
-	all, err := findFootprints(ctx, t.Observer)
+	all, err := footprint.Find(ctx, t.Observer)
 	if err != nil {
 		return record, err
 	}

@@ -1,4 +1,5 @@
-// Package downtime holds a host's record of stop.yml, start.yml and destroy.yml. It is a file, since etcd may be down.
+// Package downtime holds a host's record of stop.yml, start.yml, destroy.yml and remove-node.yml. It is a file,
+// since etcd may be down.
 package downtime
 
 import (
@@ -34,7 +35,11 @@ type Record struct {
 
 // Save stores the record on the host.
 func (r Record) Save(ctx context.Context, t *runner.Target) error {
-	text, err := json.MarshalIndent(r, "", "  ")
+	return saveRecord(ctx, t, RecordPath(t.Cluster), string(r.Phase), r)
+}
+
+func saveRecord[T Record | Removal](ctx context.Context, t *runner.Target, path, name string, record T) error {
+	text, err := json.MarshalIndent(record, "", "  ")
 	if err != nil {
 		return err
 	}
@@ -46,9 +51,8 @@ func (r Record) Save(ctx context.Context, t *runner.Target) error {
 	if dir == nil {
 		steps = append(steps, modules.Directory{Path: StateDir, Attributes: modules.Root(0o755)})
 	}
-	file := modules.File{Path: RecordPath(t.Cluster), Content: string(text) + "\n", Attributes: modules.Root(0o644),
-		IsMarker: true}
-	return t.Ensure(ctx, append(steps, modules.Func{Name: "record: " + string(r.Phase), Find: file.Check})...)
+	file := modules.File{Path: path, Content: string(text) + "\n", Attributes: modules.Root(0o644), IsMarker: true}
+	return t.Ensure(ctx, append(steps, modules.Func{Name: "record: " + name, Find: file.Check})...)
 }
 
 // Enter begins a phase, unless an interrupted run has begun it.
@@ -89,7 +93,7 @@ func FindDowntime(ctx context.Context, r modules.Reader, cluster string) *runner
 	}
 	switch record.Phase {
 	case "":
-		return nil
+		return findRemoval(ctx, r, cluster)
 	case Destroying:
 		return &runner.Downtime{Refusal: RefuseHalfDestroyed(cluster)}
 	case Starting:
