@@ -198,6 +198,10 @@ func (r *Role) addPrometheusStatus(ctx context.Context, o *runner.Observer, stat
 	}
 	targets := map[string][]sample{}
 	for _, s := range r.withoutRemoved(ctx, o, up) {
+		host := s.Labels["instance"]
+		if slices.Contains(o.LeftOut, host) && !slices.Contains(runner.Names(o.Peers()), host) {
+			continue // this run has removed it
+		}
 		cluster := owningCluster(o.View, s.Labels)
 		targets[cluster] = append(targets[cluster], s)
 	}

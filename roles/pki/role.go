@@ -317,13 +317,17 @@ func validateMembers(v *runner.View) {
 	}
 }
 
+// backupPurpose is the certificate of pgBackRest's server.
+const backupPurpose = "pgbackrest"
+
 // deleteClientKeys deletes the keys that give the departing host access to etcd.
 func deleteClientKeys(ctx context.Context, t *runner.Target) error {
 	if t.Host.Name != removevars.Departing(t.Observer) {
 		return nil
 	}
 	for _, c := range t.Host.Certificates() {
-		if !c.Client {
+		// A backup host receives WAL until site.yml has run without it, and its server may restart meanwhile.
+		if !c.Client || c.Purpose == backupPurpose && t.Host.In(runner.Backups) && !t.Tagged {
 			continue
 		}
 		if err := t.Ensure(ctx, modules.File{Path: FolderOf(t.View).Key(c.Purpose), Absent: true}); err != nil {

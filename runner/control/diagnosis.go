@@ -173,13 +173,12 @@ type statusRun struct {
 
 func (r *run) startStatusRun(ctx context.Context, ended diagnosis.Run) *statusRun {
 	s := &statusRun{}
-	plan := r.plan.statusPlan(ctx, ended, r.findRemainingGroups())
-	s.run = newRun(ctx, plan, Operator{Report: func(e runner.Event) {
+	s.run = newRun(ctx, r.plan.statusPlan(ctx, ended), Operator{Report: func(e runner.Event) {
 		if diagnosis.IsFault(e) {
 			s.faults = append(s.faults, e)
 		}
 	}})
-	s.inspects = true
+	s.inspects, s.stays = true, r.listPartlyRemoved(ended)
 	var others []string
 	r.mu.Lock()
 	s.quiet = r.quiet
@@ -242,7 +241,7 @@ func (p *Plan) newReadOnlyPlan() *Plan {
 }
 
 // statusPlan returns the plan of `pgrun status` for the hosts to diagnose.
-func (p *Plan) statusPlan(ctx context.Context, ended diagnosis.Run, stays *wire.Membership) *Plan {
+func (p *Plan) statusPlan(ctx context.Context, ended diagnosis.Run) *Plan {
 	s := p.newReadOnlyPlan()
 	s.within = p
 	for _, entry := range p.options.Registry {
@@ -266,7 +265,7 @@ func (p *Plan) statusPlan(ctx context.Context, ended diagnosis.Run, stays *wire.
 		s.Hosts = append(s.Hosts, host)
 		s.buildSetup(ctx, p.fleet.byName[host])
 		setup := s.setups[host]
-		setup.LeftOut, setup.Stays = ended.Removed, stays
+		setup.LeftOut = ended.Removed
 		s.setups[host] = setup
 		if connection, known := p.connections[host]; known { // it may have the remote_user of a play
 			s.connections[host] = connection

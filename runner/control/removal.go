@@ -5,6 +5,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/wire"
+	"github.com/pgrun/pgrun/internal/status/diagnosis"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -40,14 +41,28 @@ func (r *run) listRemovedHosts() (hosts []string) {
 	return hosts
 }
 
-// findRemainingGroups returns the groups that the departing host stays in, if tags select only a part of its removal.
-func (r *run) findRemainingGroups() *wire.Membership {
+// listBackupHosts returns those of the removed hosts that stay in the group backup. They receive WAL, and count for the
+// numbers of the repositories, until site.yml has run without them.
+func (p *Plan) listBackupHosts(removed []string) (stays []wire.Membership) {
+	for _, host := range removed {
+		if m := p.fleet.byName[host]; m != nil && m.peer.In(runner.Backups) {
+			stays = append(stays, wire.Membership{Host: host, Groups: []string{runner.Backups}})
+		}
+	}
+	return stays
+}
+
+// listPartlyRemoved returns the groups that hosts stay in after a removal. Tags may select only a part of it.
+func (r *run) listPartlyRemoved(ended diagnosis.Run) []wire.Membership {
 	p := r.plan
-	m := p.fleet.byName[p.removedHost]
+	if p.removedHost == "" {
+		return nil
+	}
+	m, stays := p.fleet.byName[p.removedHost], p.listBackupHosts(ended.Removed)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if m == nil || len(p.options.Tags)+len(p.options.SkipTags) == 0 || r.canSkipHost(p.removedHost) {
-		return nil
+	if m == nil || ended.Failed || len(p.options.Tags)+len(p.options.SkipTags) == 0 || r.canSkipHost(p.removedHost) {
+		return stays
 	}
 	groups := slices.Clone(m.peer.Groups)
 	for entry := range p.roleEntries() {
@@ -55,5 +70,5 @@ func (r *run) findRemainingGroups() *wire.Membership {
 			groups = slices.DeleteFunc(groups, func(group string) bool { return group == role.Group })
 		}
 	}
-	return &wire.Membership{Host: p.removedHost, Groups: groups}
+	return append([]wire.Membership{{Host: p.removedHost, Groups: groups}}, stays...)
 }

@@ -55,7 +55,8 @@ type run struct {
 	assistants  assistants
 	reloads     reloadQueue
 	diagnosed   diagnosisResult
-	inspects    bool // this is the status run of another run's diagnosis
+	inspects    bool              // this is the status run of another run's diagnosis
+	stays       []wire.Membership // for a diagnosis: see wire.Request
 
 	uninterrupted   context.Context // canceled when the operator stops the run
 	markInterrupted context.CancelFunc

@@ -51,7 +51,7 @@ func TestSwitchoverGoesWithoutAnUnusedSecret(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	status := plan.statusPlan(t.Context(), diagnosis.Run{Hosts: plan.Hosts}, nil)
+	status := plan.statusPlan(t.Context(), diagnosis.Run{Hosts: plan.Hosts})
 	for name, p := range map[string]*Plan{"run": plan, "assistant": assistant, "diagnosis": status} {
 		var sent postgres.Role
 		if err := config.DecodeText(p.setups["db1"].Sections["postgres"], &sent); err != nil {

@@ -25,8 +25,9 @@ func (r *run) collectStatus(ctx context.Context) {
 	r.reportSplitBrain()
 	r.reportUnknownRegions()
 	readers, removed := r.stateReaders(), r.listRemovedHosts()
+	stays := slices.Concat(r.stays, r.plan.listBackupHosts(removed))
 	r.forEach(r.activeLinks(r.plan.Hosts), func(l *link) {
-		request := wire.Request{Journal: slices.Contains(readers, l), Removed: removed}
+		request := wire.Request{Journal: slices.Contains(readers, l), Removed: removed, Stays: stays}
 		if setup := r.plan.setups[l.host]; r.inspects {
 			request.Inspect = &setup
 			l.inspections.Add(1)

@@ -20,7 +20,7 @@ func (s *session) reportFaults(ctx context.Context, r wire.Request) *runner.Fail
 	fresh := newSession(w, s.box)
 	fresh.partner, fresh.failed = s.partner, r.Failed
 	fresh.controller = s.controller // only s receives the answers
-	fresh.peers = listRemaining(s.peers, r.Inspect)
+	fresh.peers = listRemaining(s.peers, r.Inspect.LeftOut, r.Stays)
 	fresh.engine.Send = func(e runner.Event) {
 		_, isVirtualIP := record.Parse[observed.VirtualIP](e)
 		_, isPool := record.Parse[observed.Pool](e)
@@ -37,11 +37,11 @@ func (s *session) reportFaults(ctx context.Context, r wire.Request) *runner.Fail
 }
 
 // listRemaining returns the peers as the inventory will have them once the removed hosts are taken out of it.
-func listRemaining(peers []runner.Peer, setup *wire.Setup) (remaining []runner.Peer) {
+func listRemaining(peers []runner.Peer, removed []string, stays []wire.Membership) (remaining []runner.Peer) {
 	for _, p := range peers {
-		if setup.Stays != nil && p.Name == setup.Stays.Host {
-			p.Groups = setup.Stays.Groups
-		} else if slices.Contains(setup.LeftOut, p.Name) {
+		if i := slices.IndexFunc(stays, func(m wire.Membership) bool { return m.Host == p.Name }); i >= 0 {
+			p.Groups = stays[i].Groups
+		} else if slices.Contains(removed, p.Name) {
 			continue
 		}
 		remaining = append(remaining, p)
@@ -55,7 +55,7 @@ func (s *session) reportStatuses(ctx context.Context, r wire.Request) *runner.Fa
 		return s.reportHistory(ctx, r.Show)
 	}
 	if len(r.Removed) > 0 {
-		s.peers = listRemaining(s.peers, &wire.Setup{LeftOut: r.Removed})
+		s.peers = listRemaining(s.peers, r.Removed, r.Stays)
 	}
 	s.statusChecks = map[actionName]*statusCheck{}
 	defer func() { s.statusChecks, s.silent = nil, nil }()

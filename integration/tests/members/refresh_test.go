@@ -94,11 +94,14 @@ func TestServiceHostsAreReplaced(t *testing.T) {
 			others = append(others, h.Name)
 		}
 	}
-	t.Log(remove(holder).Want(t, 0).WantOutput(t, "handed over").Stdout)
-	t.Log(remove("backup1").Want(t, 0).Stdout)
+	out := remove(holder).Want(t, 0).WantOutput(t, "handed over").Stdout + remove("backup1").Want(t, 0).Stdout
+	if strings.Contains(out, "[metrics-missing]") || strings.Contains(out, "[backup-missing]") {
+		t.Errorf("the removals report false faults:\n%s", out)
+	}
+	harness.Exec(t, c.Host("backup1"), "systemctl", "restart", "pgbackrest")
 	wantRemoved(t, c, holder, "backup1")
 	harness.WriteFile(t, c.Inventory(), inventory(strings.Join(others, " "), "backup2"))
-	t.Log(harness.Run(t, "site.yml", "-i", c.Inventory(), "-e", "consent=test-services").Want(t, 0).Stdout)
+	harness.Run(t, "site.yml", "-i", c.Inventory(), "-e", "consent=test-services").Want(t, 0)
 	for _, name := range []string{holder, "backup1"} {
 		harness.Must(t, c.Host(name).Kill(t.Context()))
 	}

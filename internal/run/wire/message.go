@@ -34,6 +34,8 @@ type Request struct {
 	Inspect *Setup `json:"inspect,omitempty"`
 	// Removed, with Show, names the hosts that have left the cluster but are still in the inventory.
 	Removed []string `json:"removed,omitempty"`
+	// Stays has the hosts of Removed, or of Inspect.LeftOut, that have left only some of their groups.
+	Stays []Membership `json:"stays,omitempty"`
 
 	// Quiet may accompany any work. It is set while no host has changed anything, so reads need not be repeated.
 	Quiet bool `json:"quiet,omitempty"`
@@ -80,8 +82,6 @@ type Setup struct {
 	Patience time.Duration     `json:"patience"`
 	Given    map[string]string `json:"given,omitempty"`    // variables for actions
 	LeftOut  []string          `json:"left_out,omitempty"` // hosts of the cluster that --limit excludes
-	// Stays, in a diagnosis, is a host of LeftOut that has left only some of its groups.
-	Stays *Membership `json:"stays,omitempty"`
 
 	// SecretSettings names the settings whose values diffs and reasons hide.
 	SecretSettings []string `json:"secret_settings,omitempty"`
