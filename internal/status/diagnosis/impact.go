@@ -316,6 +316,8 @@ func (v views) assessRestore() runner.Verdict {
 		why = cmp.Or(best.Why, "later WAL is missing")
 	} else if slices.ContainsFunc(v.faults, v.stopsArchiving) {
 		why = "later WAL is not archived"
+	} else if i := slices.IndexFunc(v.faults, codes(fault.ArchiveTimelineAhead).has); i >= 0 {
+		why = v.faults[i].Finding.Harm
 	}
 	if why != "" {
 		verdict.State, verdict.Why = VerdictPartly, verdict.Why+"; "+why
