@@ -43,7 +43,7 @@ all:
       password: !file secrets/pooler
       # session: each client has a server connection to itself, and a switchover ends it.
       # transaction: thousands of clients share a few connections, but a SET passes to other
-      # clients. On balancers, they wait through a switchover. See docs/applications.md.
+      # clients. On balancers, they wait through a switchover. See docs/connecting.md#applications.
       pool_mode: session
       # Short queries run faster, but PostgreSQL's log lacks the addresses of pooled clients.
       application_name_add_host: false    # cluster.hardening turns it on

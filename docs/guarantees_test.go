@@ -9,7 +9,7 @@ import (
 )
 
 func TestGuaranteesNameEveryPlaybookThatDeletes(t *testing.T) {
-	page, err := os.ReadFile("guarantees.md")
+	page, err := os.ReadFile("playbooks.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -18,7 +18,7 @@ func TestGuaranteesNameEveryPlaybookThatDeletes(t *testing.T) {
 	for _, group := range playbookinfo.BuiltIns() {
 		for _, h := range group.Playbooks {
 			if h.Deletes != "nothing" && !strings.Contains(section, "`"+h.Name) {
-				t.Errorf("guarantees.md does not list %s, which deletes %s", h.Name, h.Deletes)
+				t.Errorf("playbooks.md does not list %s, which deletes %s", h.Name, h.Deletes)
 			}
 		}
 	}

@@ -19,7 +19,7 @@ func TestTheGuideQuotesItsPrograms(t *testing.T) {
 		}
 		source = append(source, text...)
 	}
-	guide, err := os.ReadFile("library.md")
+	guide, err := os.ReadFile("../LIBRARY.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -67,11 +67,12 @@ func brokenLinks(t *testing.T, root fs.FS) []string {
 	return broken
 }
 
-// texts leaves out what is built, and the test data and examples of broken links.
+// texts leaves out what is built, the tests of the last release, and
+// the test data and examples of broken links.
 func texts(t *testing.T, root fs.FS) []string {
 	t.Helper()
 	kinds := []string{".md", ".go", ".tmpl", ".yml", ".json", ".sh"}
-	others := []string{".git", ".lab", "bin", "dist", "testdata"}
+	others := []string{".git", ".lab", "bin", "dist", "testdata", "lastrelease"}
 	var names []string
 	err := fs.WalkDir(root, ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil {

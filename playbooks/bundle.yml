@@ -8,7 +8,7 @@
 # Interrupts: nothing
 # Deletes: nothing
 # Example: pgrun bundle.yml -e to=packages
-# Manual: docs/bundles.md
+# Manual: docs/install.md#bundles-of-packages
 # Purpose: Build and change
 
 - name: bundle # title: download the packages into the bundle

@@ -6,7 +6,7 @@
 # Deletes: all databases, etcd's data, keys and certificates; with backups=delete, the backups too
 # Example: pgrun destroy.yml --check
 # Example: pgrun destroy.yml
-# Manual: docs/stop-and-destroy.md#destroy
+# Manual: docs/maintenance.md#destroy
 # Purpose: Build and change
 
 - name: check the hosts

@@ -7,7 +7,7 @@
 # Interrupts: no client and no transaction; with disconnect, all of PgBouncer's clients
 # Deletes: nothing
 # Example: pgrun reconnect.yml
-# Manual: docs/applications.md#replace-the-pools-connections
+# Manual: docs/connecting.md#replace-the-pools-connections
 # Purpose: Maintain
 
 - name: replace the pools' server connections

@@ -5,7 +5,7 @@
 # Interrupts: nothing
 # Deletes: nothing; with force, the rows of unlogged tables, and commits that the new leader lacks
 # Example: pgrun start.yml
-# Manual: docs/stop-and-destroy.md#start
+# Manual: docs/maintenance.md#start
 # Purpose: Build and change
 
 - name: check the hosts

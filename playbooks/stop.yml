@@ -5,7 +5,7 @@
 # Interrupts: all clients, backups and monitoring, until start.yml
 # Deletes: nothing
 # Example: pgrun stop.yml
-# Manual: docs/stop-and-destroy.md#stop
+# Manual: docs/maintenance.md#stop
 # Purpose: Build and change
 
 - name: check the hosts

@@ -28,7 +28,7 @@ const actionsOfPlaybooks = `
 An action is an operation that a role runs in a separate play. The built-in playbooks use these actions:
 
 - ` + "`site.yml`" + `: ` + "`check`" + ` refuses an unsafe run before anything is changed.
-  ` + "`locales`" + ` installs the databases' [locales](locales.md) on running members.
+  ` + "`locales`" + ` installs the databases' [locales](databases.md#locales) on running members.
   ` + "`replace`" + ` adds an etcd member that has no data. ` + "`verify`" + ` compares the running
   state with the inventory again. ` + "`admit`" + ` opens a new cluster to applications, unless a repository has
   another cluster's backups. ` + "`restart`" + ` performs pending restarts.

@@ -51,7 +51,7 @@ type Role struct {
 	// number when you remove a host permanently.
 	Expected Counts `yaml:"expected"`
 	// This host's location: a data centre or region that can be lost as a whole. The default is the region for a host from
-	// EC2, and none for others. Either all hosts of a cluster have a site or none has. See docs/sites.md.
+	// EC2, and none for others. Either all hosts of a cluster have a site or none has. See docs/topologies.md#several-sites.
 	Site string `yaml:"site" placement:"site"`
 	// The site where the leader should be. Its members bootstrap a new cluster, and are preferred in a failover over
 	// equally fit members. A healthy leader at another site is not moved, but `pgrun status` reports it.
@@ -70,7 +70,7 @@ type Role struct {
 	StandbyReindex bool `yaml:"standby_reindex"`
 	// `cis` changes pgrun's defaults to those of the CIS benchmark for PostgreSQL, and loads pgaudit. Your own settings
 	// still win. Turning it on or off restarts the servers, one at a time. The default is `none`, since clients then need
-	// TLS 1.3, and new roles a grant on the schema public. See docs/audit.md.
+	// TLS 1.3, and new roles a grant on the schema public. See docs/security.md#audit-and-hardening.
 	Hardening string `yaml:"hardening" config:"onoff"`
 	// The findings of `pgrun audit` that you accept, each with its reason: {"6.7": FIPS is not required here}. They are
 	// still listed, but no longer open. A waiver applies to the hosts that have it.

@@ -175,7 +175,7 @@ func (r *Role) forceSource(ctx context.Context, t *runner.Target) error {
 	}
 	t.Plan(0, "etcd is restarted with force-new-cluster, which removes all other members; those that survive rejoin")
 	if len(lostquorum.Reached(t.Observer, "postgres")) == 0 {
-		t.Warn("no database host has survived, so the data must come from a backup: see docs/disaster-recovery.md")
+		t.Warn("no database host has survived, so the data must come from a backup: see docs/restores.md#disaster-recovery")
 	}
 	return newSurvivor(r, t.Observer).forceQuorum(ctx, t, 0)
 }

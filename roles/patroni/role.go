@@ -134,7 +134,7 @@ type Role struct {
 	LoseUnlogged []string `yaml:"lose_unlogged"`
 	// Makes this host a delayed replica, which replays each commit after this delay, such as 1h. It implies the tags
 	// nofailover, noloadbalance and nosync, and synchronous_mode auto does not count the host. Set it for one host. See
-	// docs/delayed-replica.md.
+	// docs/clones.md#a-delayed-replica.
 	RecoveryMinApplyDelay time.Duration `yaml:"recovery_min_apply_delay"`
 	// Patroni's tags for this host.
 	Tags Tags `yaml:"tags"`

@@ -44,7 +44,7 @@ type Role struct {
 	// How long a client keeps a connection to the server: `session` (until it disconnects) or `transaction` (for one
 	// transaction). The default is `session`. Transaction mode lets thousands of clients share a few connections, and
 	// holds them through a switchover. But what a client leaves in a session, such as a SET, passes to other clients.
-	// See docs/applications.md.
+	// See docs/connecting.md#applications.
 	PoolMode *string `yaml:"pool_mode"`
 	// The databases whose pools have another mode, such as `[{name: shop, pool_mode: transaction}]`.
 	Databases *[]Database `yaml:"databases"`

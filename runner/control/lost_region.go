@@ -114,7 +114,7 @@ func (p *Plan) findUnknownRegion(cluster string) (gap roster.Gap, isFound bool) 
 }
 
 const lostRegionAdvice = "run this on a machine that has a cached answer of EC2, or list that region's hosts in a " +
-	"file (docs/ec2-inventory.md#a-region-that-cannot-be-listed)"
+	"file (docs/cloud-init.md#a-region-that-cannot-be-listed)"
 
 // validateLostRegions refuses what a partial list of hosts would make unsafe. A run that applies the inventory would
 // remove the members that it lacks, and a failover could not check that they accept no writes.

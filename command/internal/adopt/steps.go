@@ -19,7 +19,7 @@ const importSteps = `
 
 1. Let the new database hosts connect to the source.
    %[4]s.
-   No application may use that role. It needs the rights that docs/import-sources.md lists.
+   No application may use that role. It needs the rights that docs/import.md#prepare-the-source-of-an-import lists.
    %[7]s
 2. pgrun site.yml -i %[5]s
 3. pgrun import.yml -i %[5]s %[6]s -e rehearse=true
@@ -44,7 +44,7 @@ func (s *Source) tellImport(out io.Writer, path string) {
 		formatVariable("exclude_extensions", s.excludedExtensions)
 	fmt.Fprintf(out, importSteps, s.address.source, s.target, s.whyImport, login, path, variables, restart)
 	s.addWarning(append(s.listExcludedSchemas(), s.excludedExtensions...), "step 3 leaves out these schemas and "+
-		"extensions of the service, WITH THEIR DATA: %s. Export what you need of them (docs/import-sources.md#services)")
+		"extensions of the service, WITH THEIR DATA: %s. Export what you need of them (docs/import.md#services)")
 	s.warnOfImportRole()
 	s.addWarning(strings.Fields(s.newNames[superuser]), "the source's postgres is no superuser, so the new cluster "+
 		"calls it %s. Clients that log in as postgres need that name there")
@@ -69,7 +69,7 @@ func formatVariable(name string, values []string) string {
 }
 
 func (s *Source) warnOfImportRole() {
-	const recipe = "docs/import-sources.md#an-owner-that-cannot-be-granted"
+	const recipe = "docs/import.md#an-owner-that-cannot-be-granted"
 	var owned, withIAM []string
 	for _, d := range s.Databases {
 		if d.Owner == s.importRole() {
@@ -102,7 +102,7 @@ func (s *Source) listRestartSettings() (lines []string) {
 	}
 	for _, one := range s.Settings {
 		if one.Name == "wal_level" && one.Running != "logical" {
-			lines = append(lines, "wal_level = logical (services have their own switch: docs/import-sources.md#services)")
+			lines = append(lines, "wal_level = logical (services have their own switch: docs/import.md#services)")
 		} else if minimum, has := needed[one.Name]; has && s.findNumber(one.Name) < minimum {
 			lines = append(lines, fmt.Sprintf("%s = %d", one.Name, minimum))
 		}

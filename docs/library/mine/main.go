@@ -1,4 +1,4 @@
-// Command mine is pgrun with the role of docs/library.md.
+// Command mine is pgrun with the role of LIBRARY.md.
 package main
 
 import (

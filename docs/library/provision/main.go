@@ -1,4 +1,4 @@
-// Command provision is the run without pgrun's command line of docs/library.md: provision PLAYBOOK INVENTORY.
+// Command provision is the run without pgrun's command line of LIBRARY.md: provision PLAYBOOK INVENTORY.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// Package valkey is the role of docs/library.md: a Valkey server on each host of the group cache.
+// Package valkey is the role of LIBRARY.md: a Valkey server on each host of the group cache.
 package valkey
 
 import (

@@ -70,7 +70,7 @@ func collectRelease(dist, pgrun string, notices []byte) (*release, error) {
 
 // listManual returns the pages and pictures of the manual in a checkout.
 func listManual(checkout fs.FS) ([]string, error) {
-	paths := []string{"README.md", "CHANGELOG.md", "SECURITY.md"}
+	paths := []string{"README.md", "CHANGELOG.md", "SECURITY.md", "LIBRARY.md"}
 	err := fs.WalkDir(checkout, "docs", func(path string, _ fs.DirEntry, err error) error {
 		if path == "docs/generate" {
 			return fs.SkipDir

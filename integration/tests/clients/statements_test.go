@@ -9,7 +9,7 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/harness"
 )
 
-// checkSlowStatements follows docs/slow-queries.md on every member of a cluster without a monitor host.
+// checkSlowStatements follows docs/monitoring.md#slow-queries on every member of a cluster without a monitor host.
 func checkSlowStatements(t *testing.T, c *harness.Cluster) {
 	const running = " FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND now() - query_start > '1 s'"
 	var queries []string

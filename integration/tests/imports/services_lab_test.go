@@ -14,7 +14,7 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/harness"
 )
 
-const sourcesPage = "import-sources.md"
+const sourcesPage = "import.md"
 
 // service is a stand-in of testdata/services, with a cluster of one member.
 type service struct {

@@ -10,7 +10,7 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// The code blocks of docs/import-sources.md.
+// The code blocks of docs/import.md#prepare-the-source-of-an-import.
 const (
 	createImporter = "CREATE ROLE importer"
 	grantOwner     = "GRANT app TO"
@@ -18,7 +18,7 @@ const (
 	shareTables    = "SET lock_timeout"
 )
 
-// TestImportFromServices follows docs/import-sources.md and the steps of init --from, for each kind of source.
+// TestImportFromServices follows docs/import.md#prepare-the-source-of-an-import and the steps of init --from, for each kind of source.
 func TestImportFromServices(t *testing.T) {
 	t.Parallel()
 	c := startOrResumeLab(t, lab.Config{Name: "import-services", Extras: lab.Extras{Stage: "fixture"},

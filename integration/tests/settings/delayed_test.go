@@ -94,10 +94,10 @@ func TestDelayedReplica(t *testing.T) {
 	})
 }
 
-// recoverRows runs the recovery commands of docs/delayed-replica.md.
+// recoverRows runs the recovery commands of docs/clones.md#a-delayed-replica.
 func recoverRows(t *testing.T, c *harness.Cluster, delayed *lab.Host) {
 	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllSubmatch(harness.ReadFile(t,
-		harness.RepoPath(t, "docs/delayed-replica.md")), -1)
+		harness.RepoPath(t, "docs/clones.md")), -1)
 	leader := c.Leader(t)
 	change := func(statement string) {
 		harness.InApp(t, leader, statement)

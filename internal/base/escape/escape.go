@@ -1,5 +1,5 @@
 // Package escape writes strings in the grammars of services' files. Package modules/quote does so for shells and SQL.
-// docs/architecture.md lists each target and its writer.
+// ARCHITECTURE.md lists each target and its writer.
 package escape
 
 import (

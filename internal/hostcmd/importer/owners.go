@@ -10,7 +10,7 @@ import (
 	"github.com/pgrun/pgrun/modules/quote"
 )
 
-const sharedOwnerManual = "docs/import-sources.md#an-owner-that-cannot-be-granted"
+const sharedOwnerManual = "docs/import.md#an-owner-that-cannot-be-granted"
 
 // missingOwner is an owner on the source whose privileges the role of the import lacks.
 type missingOwner struct {

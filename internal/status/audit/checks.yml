@@ -167,4 +167,4 @@
   source: pgrun
   title: the cluster survives the loss of any site
   inventory: "cluster: {site: third}"
-  advice: "set this for a new host in the group etcd: etcd needs three sites, and members and balancers two (docs/sites.md)"
+  advice: "set this for a new host in the group etcd: etcd needs three sites, and members and balancers two (docs/topologies.md#several-sites)"
