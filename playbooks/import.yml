@@ -1,11 +1,12 @@
-# Fills a new cluster from any running PostgreSQL.
+# Fills a new cluster from a running PostgreSQL 12 or later.
 # It rehearses on a scratch server, copies roles, schemas and rows by logical
 # replication, verifies the copy, and keeps following. The source may be a
-# managed service or an older version.
+# managed service, but may not use TimescaleDB or Citus.
 # The password of the URI's role comes from postgres.roles. Without variables,
 # it joins a running copy, adds new tables, and verifies again.
 #
-# Interrupts: nothing on the source; the new cluster is closed to clients until import-switchover.yml
+# Interrupts: on a source that pgrun manages, its replicas restart, and commits wait meanwhile; the new
+#   cluster is closed to clients until import-switchover.yml
 # Deletes: the copy of an import that was rolled back, with consent; with recopy, the copy's tables that differ
 # Example: pgrun import.yml -e from=postgresql://importer@10.0.0.5 -e rehearse=true
 # Example: pgrun import.yml -e from=postgresql://importer@10.0.0.5

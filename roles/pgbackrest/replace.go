@@ -359,7 +359,7 @@ func adviseOnFormerHost(cluster string, old archive.Repository) advice.Text {
 	if old.Guest {
 		suffix = "-" + cluster
 	} else if old.Port != strconv.Itoa(defaultPort) { // 0.4.0 did not record guests
-		unless = " If it was a guest, the units below are its owner's: see \"Remove a guest\" in docs/backups.md#one-backup-host-for-several-clusters."
+		unless = " If it was a guest, the units below are its owner's: see \"Remove a guest\" in docs/backups.md."
 	}
 	return advice.Format("the former backup host %s gets no more WAL, but its service still runs.%s To stop it and "+
 		"its timers, run `sudo systemctl disable --now pgbackrest%s $(ls /etc/systemd/system | "+

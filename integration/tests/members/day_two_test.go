@@ -17,7 +17,7 @@ import (
 	"github.com/pgrun/pgrun/integration/manual"
 )
 
-// TestDayTwo follows the links of "Day two" in docs/README.md, in order, with the inventory of the README. Every
+// TestDayTwo follows the links of "Day two" in docs/README.md, in order, with the inventory there. Every
 // inventory diff must apply, and every command must succeed and print the lines shown, apart from numbers. A client
 // writes throughout.
 func TestDayTwo(t *testing.T) {
@@ -51,11 +51,11 @@ func TestDayTwo(t *testing.T) {
 	w.Finish(t, "all tasks of day two, beside other tests", time.Minute)
 }
 
-// newManualUser writes the README's inventory with the lab's addresses. Other lab settings are in group_vars.
+// newManualUser writes the inventory of "Day two" with the lab's addresses. Other lab settings are in group_vars.
 func newManualUser(t *testing.T, c *harness.Cluster) *manualUser {
 	t.Helper()
 	d := &manualUser{Cluster: c, binDir: t.TempDir()}
-	_, rest, _ := strings.Cut(string(harness.ReadFile(t, harness.RepoPath(t, "README.md"))), "\n```yaml\nall:\n")
+	_, rest, _ := strings.Cut(string(harness.ReadFile(t, harness.RepoPath(t, "docs/README.md"))), "\n```yaml\nall:\n")
 	example, _, _ := strings.Cut(rest, "\n```\n")
 	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), "all:\n"+example+"\n"))
 	harness.Must(t, os.Symlink(harness.Binary(t), filepath.Join(d.binDir, "pgrun")))
