@@ -1,5 +1,6 @@
 // Generate writes the role reference from the roles' structs. It gets keys and types by reflection, defaults from New,
-// and descriptions from doc comments. It also writes the list of alerts, and the table of playbooks.
+// and descriptions from doc comments. It also writes the lists of faults, alerts and limits, and the table
+// of playbooks.
 package main
 
 import (
@@ -23,6 +24,9 @@ func run() error {
 		return err
 	}
 	pages["alerts.md"] = alertList()
+	if pages["limits.md"], err = renderLimits(".."); err != nil {
+		return err
+	}
 	page, err := os.ReadFile("playbooks.md")
 	if err != nil {
 		return err
