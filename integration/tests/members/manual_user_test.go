@@ -95,7 +95,10 @@ func (d *manualUser) runCommand(t *testing.T, line string) string {
 	parts := strings.Split(strings.TrimSuffix(string(all), "\x00"), "\x00")
 	out := manual.HideMachine(parts[0], d.Dir)
 	t.Logf("$ %s\n%s", line, out)
-	if c.ProcessState.ExitCode() == harness.ExitWouldChange && strings.Contains(line, "--check") {
+	switch code := c.ProcessState.ExitCode(); {
+	case code == harness.ExitWouldChange && strings.Contains(line, "--check"):
+		err = nil
+	case code == harness.ExitRefused && line == "pgrun status" && strings.HasSuffix(t.Name(), "Break_something"):
 		err = nil
 	}
 	if err != nil {
