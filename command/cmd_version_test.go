@@ -24,12 +24,12 @@ func TestVersionNamesTheCommit(t *testing.T) {
 	}
 }
 
-func TestVersionIsInTheTableOfReleases(t *testing.T) {
-	page, err := os.ReadFile("../docs/upgrading.md")
+func TestVersionIsInTheChangelog(t *testing.T) {
+	page, err := os.ReadFile("../CHANGELOG.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if number := strings.Fields(formatVersion())[1]; !strings.Contains(string(page), "\n| "+number+" |") {
-		t.Errorf("docs/upgrading.md has no row for %s", number)
+	if number := strings.Fields(formatVersion())[1]; !strings.Contains(string(page), "\n## "+number+"\n") {
+		t.Errorf("CHANGELOG.md has no entry for %s", number)
 	}
 }

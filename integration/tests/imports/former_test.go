@@ -20,7 +20,7 @@ type formerImport struct {
 	release harness.FormerRelease
 }
 
-// TestImportOfFormat6 takes over imports of 0.6.0, and runs the queries and repairs of docs/upgrading.md.
+// TestImportOfFormat6 takes over imports of 0.6.0, and runs the queries and repairs of CHANGELOG.md.
 func TestImportOfFormat6(t *testing.T) {
 	t.Parallel()
 	release := harness.BuildRelease(t, format6)
@@ -97,29 +97,19 @@ func (f formerImport) repairAndFinish(t *testing.T) {
 	f.run(t, "import-switchover.yml", finish, consent).Want(t, 0).
 		WantMentions(t, "GRANT CONNECT ON DATABASE app TO report")
 	leader.wantNoLeftovers(t)
-	const notRepaired = "rds_superuser" // the manual replaces the group by grants
+	const notRepaired = "rds_superuser" // the changelog replaces the group by grants
 	wantAnswers(t, before.without(notRepaired), leader.readAnswers(t).without(notRepaired))
 }
 
-func findInManual(t *testing.T, start string) string {
-	t.Helper()
-	return harness.FindSQL(t, "upgrading.md", start)
-}
-
-// findInChangelog returns a query that the manual must have too.
 func findInChangelog(t *testing.T, start string) string {
 	t.Helper()
-	query := harness.FindSQL(t, "../CHANGELOG.md", start)
-	if strings.Join(strings.Fields(query), " ") != strings.Join(strings.Fields(findInManual(t, start)), " ") {
-		t.Errorf("the manual and the changelog differ in %s", query)
-	}
-	return query
+	return harness.FindSQL(t, "../CHANGELOG.md", start)
 }
 
-// runPrinted runs the statements that a query of the manual prints, after which it must print none.
+// runPrinted runs the statements that a query of the changelog prints, after which it must print none.
 func (f formerImport) runPrinted(t *testing.T, start string, want ...string) {
 	t.Helper()
-	leader, query := f.leader(t), findInManual(t, start)
+	leader, query := f.leader(t), findInChangelog(t, start)
 	printed := leader.run(t, query)
 	wantLines(t, strings.Split(printed, "\n"), want...)
 	leader.run(t, printed)
@@ -143,8 +133,9 @@ func (f formerImport) diffSides(t *testing.T, query string) []string {
 func (f formerImport) repairOwners(t *testing.T) {
 	leader, query := f.leader(t), findInChangelog(t, "SELECT pg_describe_object")
 	wantLines(t, strings.Split(leader.run(t, query), "\n"), "view master.my_notes", "function master.count_notes()")
-	leader.run(t, findInManual(t, "CREATE ROLE "+renamedMaster))
-	statements := harness.Exec(t, leader.Host, "runuser", "-u", "postgres", "--", "sh", "-c", findInManual(t, "pg_dump"))
+	leader.run(t, findInChangelog(t, "CREATE ROLE "+renamedMaster))
+	command := findInChangelog(t, "pg_dump")
+	statements := harness.Exec(t, leader.Host, "runuser", "-u", "postgres", "--", "sh", "-c", command)
 	leader.run(t, "BEGIN;"+statements+"COMMIT")
 	leader.wantAnswer(t, query, "")
 }
@@ -154,21 +145,21 @@ func (f formerImport) repairRows(t *testing.T) {
 	if found := f.diffSides(t, checksums); len(found) != 2 || !strings.HasPrefix(found[0], "- stock|") {
 		t.Errorf("the checksums differ in %q, want stock", found)
 	}
-	suspects := leader.run(t, findInManual(t, "SELECT format('SELECT %L, xmin"))
+	suspects := leader.run(t, findInChangelog(t, "SELECT format('SELECT %L, xmin"))
 	found := regexp.MustCompile(`^stock\|(\d+)\|2$`).FindStringSubmatch(suspects)
 	if found == nil {
 		t.Fatalf("the rows of migrations are %q, want those of stock", suspects)
 	}
-	leader.run(t, strings.Replace(findInManual(t, "UPDATE stock"), "1234", found[1], 1))
+	leader.run(t, strings.Replace(findInChangelog(t, "UPDATE stock"), "1234", found[1], 1))
 	f.source.awaitAnswer(t, checksums, leader.run(t, checksums))
 }
 
 func (f formerImport) repairAccess(t *testing.T) {
-	wantLines(t, f.diffSides(t, findInManual(t, "SELECT DISTINCT line")),
+	wantLines(t, f.diffSides(t, findInChangelog(t, "SELECT DISTINCT line")),
 		"+ role - in app: CONNECT", "+ role intern in app: CONNECT", "+ role leaver: rolcanlogin",
 		"- role report in app: TimeZone=Europe/Oslo", "- role report in app: search_path=master, public",
 		"+ role report in -: statement_timeout=7min", "- role report in app: CREATE", "+ role report: member of accountants")
-	admitted := f.source.run(t, "SET ROLE importer;"+findInManual(t, "SELECT value FROM"))
+	admitted := f.source.run(t, "SET ROLE importer;"+findInChangelog(t, "SELECT value FROM"))
 	if !strings.Contains(admitted, "report") || strings.Contains(admitted, "intern") {
 		t.Errorf("the source has admitted:\n%s", admitted)
 	}

@@ -79,7 +79,7 @@ func checkSubscriberRollback(t *testing.T, s upgradelab.Subscriber) {
 	resyncSubscription(t, s)
 }
 
-// repairSubscription follows the repair steps in docs/upgrading.md. Release 0.3.0 let the apply worker run during an
+// repairSubscription follows the repair steps in CHANGELOG.md. Release 0.3.0 let the apply worker run during an
 // upgrade, and lost the subscription's list of tables.
 func repairSubscription(t *testing.T, s upgradelab.Subscriber) {
 	s.SetVersion(t, s.To)
@@ -87,7 +87,7 @@ func repairSubscription(t *testing.T, s upgradelab.Subscriber) {
 		"finish=true")
 	s.AwaitMembers(t, 2*time.Minute)
 	leader := s.Leader(t)
-	if got := s.AppSQL(t, leader, harness.FindSQL(t, "upgrading.md", "SELECT subname")); got != "feed|f|0" {
+	if got := s.AppSQL(t, leader, harness.FindSQL(t, "../CHANGELOG.md", "SELECT subname")); got != "feed|f|0" {
 		t.Errorf("the check shows %q", got)
 	}
 	for _, h := range s.Databases() {

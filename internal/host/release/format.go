@@ -2,7 +2,7 @@ package release
 
 import "strconv"
 
-// CurrentFormat is the format version of this release, as docs/upgrading.md lists it.
+// CurrentFormat is the format version of this release, as CHANGELOG.md lists it.
 const CurrentFormat = 8
 
 // Format is the type of the field "format" in a record that is stored as JSON. It is always encoded as CurrentFormat,
