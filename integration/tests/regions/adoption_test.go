@@ -218,7 +218,7 @@ func (a adoption) removeObstacles(t *testing.T) (consent string) {
 
 	a.stopAsAdvised(t, refused)
 	plan := a.switchOver(t, a.checkpointFlag(t), "--check").Want(t, harness.ExitWouldChange)
-	showAdoption(t, plan.WantMentions(t, "shop.carts in app", "rebuilds 1 indexes"), "adoption-plan")
+	plan.WantMentions(t, "shop.carts in app", "rebuilds 1 indexes")
 	consent = findAdvice(t, a.switchOver(t, a.checkpointFlag(t)).Want(t, harness.ExitRefused), `consent=\w+`)
 	harness.Exec(t, a.old, "pg_ctlcluster", a.Postgres(), "main", "start")
 	harness.AwaitAnswer(t, a.old, "app", "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'", "2")
