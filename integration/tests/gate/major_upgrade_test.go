@@ -34,8 +34,7 @@ CREATE EXTENSION pg_trgm; CREATE TABLE kept AS SELECT 1 AS n; GRANT SELECT ON ke
 ALTER DATABASE archive SET default_transaction_read_only = on; ALTER DATABASE archive SET role = app;`)
 	s.SetVersion(t, s.To)
 	checkAllProblemsReported(t, s)
-	harness.Run(t, "major-upgrade.yml", "-i", s.Inventory(), "--check").Want(t, harness.ExitWouldChange).
-		Show(t, "major-upgrade-plan")
+	harness.Run(t, "major-upgrade.yml", "-i", s.Inventory(), "--check").Want(t, harness.ExitWouldChange)
 
 	e := s.PrintedEndpoint(t)
 	e.Patience = 0
