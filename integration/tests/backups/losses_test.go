@@ -78,7 +78,7 @@ func replaceHosts(t *testing.T, c *harness.Cluster, restore []string) {
 	}
 	harness.Run(t, "restore.yml", "-i", c.Inventory(), "-e", "latest=true", "--check").Want(t, harness.ExitWouldChange).
 		Show(t, "disaster-recovery-plan")
-	done := harness.Run(t, restore...).Want(t, 0).Show(t, "disaster-recovery-end")
+	done := harness.Run(t, restore...).Want(t, 0)
 	t.Logf("measured: restored on new hosts in %s", done.Took.Round(time.Second))
 	c.Site(t).Want(t, 0)
 	c.Site(t).WantUnchanged(t, 3)

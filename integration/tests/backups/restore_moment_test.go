@@ -69,7 +69,7 @@ func restoreCopies(t *testing.T, c *harness.Cluster) {
 			defer func() { harness.Run(t, "restore-copy.yml", "-i", c.Inventory(), "-e", "end=true").Want(t, 0) }()
 			restore := []string{"restore-copy.yml", "-i", c.Inventory(), "-e", harness.TimeTarget(moment)}
 			if x.command == "DROP DATABASE shop" {
-				harness.Run(t, append(restore, "--check")...).Want(t, harness.ExitWouldChange).Show(t, "restore-copy-plan")
+				harness.Run(t, append(restore, "--check")...).Want(t, harness.ExitWouldChange)
 				harness.Run(t, restore...).Want(t, 0).Show(t, "restore-copy-end")
 			} else {
 				harness.Run(t, restore...).Want(t, 0)
@@ -131,7 +131,7 @@ func restoreBeforeDrop(t *testing.T, c *harness.Cluster) {
 		WantOutput(t, "orders in app")
 	checkRefusedWhileServing(t, c, restore).WantOutput(t, "would not work on "+replica.Name).WantOutput(t, stopwords)
 	harness.Exec(t, replica, "touch", stopwords)
-	done := harness.Run(t, restore...).Want(t, 0).Show(t, "restore-end").WantOutput(t, "the database store is new").
+	done := harness.Run(t, restore...).Want(t, 0).WantOutput(t, "the database store is new").
 		WantOutput(t, "are disabled in the restored data: prices in app").WantOutput(t, "do not resend: prices in app")
 	t.Logf("measured: restored in %s", done.Took.Round(time.Second))
 	c.CheckHealthy(t)
