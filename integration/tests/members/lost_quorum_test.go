@@ -160,7 +160,6 @@ func (q *quorumLab) loseLeaderAndSyncReplica(t *testing.T) {
 	done := q.run(t, 0, recovery...).WantMentions(t, "may be lost", "synchronous_mode_strict is turned off")
 	if t.Name() == "TestLostQuorum" { // the manual shows Debian 13
 		plan.Show(t, "lost-quorum-plan")
-		done.Show(t, "lost-quorum-end")
 	}
 	w.AwaitWrites(t, 30*time.Second)
 	if list := harness.Etcdctl(t, q.Host("vote1"), "member", "list"); strings.Count(list, ", started, ") != 2 {
