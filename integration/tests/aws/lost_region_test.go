@@ -64,9 +64,8 @@ func loseRegionHosts(t *testing.T, a *awslab.Account) {
 	runOnSurvivors(t, a, "rm -f /run/pgrun/converged; systemctl start pgrun-converge.service") // its hourly run is due
 	runWithoutCache(t, a, "status", "--accept-new-host-keys").Want(t, 6).WantOutput(t, "db1").
 		WantOutput(t, "waiting for AWS")
-	runWithoutCache(t, a, "region-failover.yml", "-e", "to="+awsStandby, "--check").WantOutput(t, "may be lost").
-		Show(t, "region-failover-plan")
-	failOver(t, a).Want(t, 0).WantOutput(t, "secrets are read in "+awslab.Frankfurt).Show(t, "region-failover-end")
+	runWithoutCache(t, a, "region-failover.yml", "-e", "to="+awsStandby, "--check").WantOutput(t, "may be lost")
+	failOver(t, a).Want(t, 0).WantOutput(t, "secrets are read in "+awslab.Frankfurt)
 	runWithoutCache(t, a, "connect").Want(t, 0).WantOutput(t, awslab.Frankfurt+".main.internal")
 	a.AwaitFirstWrite(t, "lb2", time.Minute)
 	harness.AwaitAnswer(t, a.ClusterIn(awslab.Frankfurt).Leader(t), "app", "TABLE last", "7")

@@ -22,7 +22,7 @@ func TestRegionSwitchover(t *testing.T) {
 	r.Run(t, "region-switchover.yml", "-e", "to=milan", "--check").Want(t, harness.ExitWouldChange).
 		Show(t, "region-switchover-plan")
 	harness.RunOnTerminal(t, "milan", r.Args("region-switchover.yml", "-e", "to=milan")...).Want(t, 0).
-		Show(t, "region-switchover-end").WantOutput(t, "switched over from paris").
+		WantOutput(t, "switched over from paris").
 		WantOutput(t, "the catalog comparison after the promotion found no unannounced change")
 	conn.WantWriteFromAll(t)
 	w.Finish(t, "switchover to milan", regionlab.SwitchoverGap)
