@@ -32,8 +32,8 @@ import (
 
 const statusHelp = `The impact comes first: whether clients can write and read, whether the cluster
 survives the loss of its leader, and up to when it can be restored. Then comes
-each cause, with what to do. The command changes nothing. Without --drift it
-takes no locks, so it also works during another run.
+each cause, with what to do. The command changes nothing and holds no lock.
+Without --drift it also works during another run.
 
   -i, --inventory FILE     inventory file or directory, may be repeated
                            (default: inventory.yml)
@@ -50,7 +50,7 @@ takes no locks, so it also works during another run.
                            repository can restore
       --drift              also show the hosts that site.yml would change; this
                            takes as long as site.yml --check, and also needs
-                           the passwords and the hosts' locks
+                           the passwords
       --watch              refresh every five seconds until ^C; without a
                            terminal, print one line per cluster or fault
 

@@ -96,7 +96,7 @@ Exit codes
   1    an unexpected error
   2    a host failed
   3    a host could not be reached, none failed
-  4    inventory, playbook or flags are wrong; no host was contacted
+  4    inventory, playbook, flags or consent are wrong; nothing was changed
   5    another run holds a host's lock
   6    a safety gate refused
   7    with --check: something would change

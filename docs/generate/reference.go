@@ -25,7 +25,7 @@ Each role is a section of the inventory. Its page lists its keys; a key that is 
 const actionsOfPlaybooks = `
 ## Actions
 
-An action is an operation that a role runs in a separate play. The built-in playbooks use these actions:
+Your own playbooks can use the actions of the built-in ones:
 
 - ` + "`site.yml`" + `: ` + "`check`" + ` refuses an unsafe run before anything is changed.
   ` + "`locales`" + ` installs the databases' [locales](databases.md#locales) on running members.

@@ -24,9 +24,10 @@ var (
 	wordToWrap   = regexp.MustCompile("(`[^`]*`|\\S)+")
 )
 
-// Transcript returns a run of pgrun as the manual shows it: the command, and its output after Cut. It leaves out what
-// only a lab needs: the inventory's path, and the limit with which tests prove that a run has no outage.
-func Transcript(args []string, output string) string {
+// Transcript returns a run of pgrun as the manual shows it: the command, and its output after Refresh. shown is the
+// former transcript. It leaves out what only a lab needs: the inventory's path, and the limit with which tests
+// prove that a run has no outage.
+func Transcript(args []string, output, shown string) string {
 	command := "$ pgrun"
 	for i := 0; i < len(args); i++ {
 		variable, isVariable := strings.CutPrefix(args[i], "--extra-vars=")
@@ -42,7 +43,8 @@ func Transcript(args []string, output string) string {
 			command += " " + quote(args[i])
 		}
 	}
-	return command + "\n" + Cut(terminalCode.ReplaceAllString(output, ""))
+	_, shown, _ = strings.Cut(shown, "\n")
+	return command + "\n" + Refresh(shown, terminalCode.ReplaceAllString(output, ""))
 }
 
 func hideInventory(output, path string) string {

@@ -50,7 +50,7 @@ func TestTheUserIsHidden(t *testing.T) {
 func TestTranscriptHidesTheLab(t *testing.T) {
 	got := manual.Transcript(
 		[]string{"import.yml", "-i", "/tmp/x/inventory.yml", "--extra-vars=a=b", "-e", "c=d e", "--max-outage=0"},
-		"\x1b[2Krun `pgrun status -i /tmp/x/inventory.yml`\r\nsee /tmp/x/ca.crt\r\n")
+		"\x1b[2Krun `pgrun status -i /tmp/x/inventory.yml`\r\nsee /tmp/x/ca.crt\r\n", "")
 	if want := "$ pgrun import.yml -e a=b -e 'c=d e'\nrun `pgrun status`\nsee ca.crt\n"; got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}

@@ -37,26 +37,26 @@ func (p Pages) Find(block string) ([]string, error) {
 func fenceOf(block string) string { return "```console " + block + "\n" }
 
 // Fill replaces the content of a captured block, on each page that has it.
-func (p Pages) Fill(block, content string) error {
+func (p Pages) Fill(block string, renew func(old string) string) error {
 	pages, err := p.Find(block)
 	if err != nil {
 		return err
 	}
 	for _, page := range pages {
-		if err := p.Edit(page, func(text string) (string, error) { return fillBlock(text, block, content) }); err != nil {
+		if err := p.Edit(page, func(text string) (string, error) { return fillBlock(text, block, renew) }); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func fillBlock(text, block, content string) (string, error) {
+func fillBlock(text, block string, renew func(old string) string) (string, error) {
 	before, rest, _ := strings.Cut(text, "\n"+fenceOf(block))
 	old, after, isClosed := strings.Cut("\n"+rest, "\n```\n")
 	if !isClosed || strings.Contains(old, "\n```") {
 		return "", fmt.Errorf("the block %s is not closed", block)
 	}
-	return before + "\n" + fenceOf(block) + content + "```\n" + after, nil
+	return before + "\n" + fenceOf(block) + renew(strings.TrimPrefix(old, "\n")) + "```\n" + after, nil
 }
 
 // Edit replaces the text of a page. Tests in several processes may edit and read one page at once.

@@ -41,7 +41,7 @@ func TestBlocksOfOnePageAreFilledAtOnce(t *testing.T) {
 	var writers sync.WaitGroup
 	for i := range blocks {
 		writers.Go(func() {
-			if err := pages.Fill(fmt.Sprint("b", i), fmt.Sprintf("$ new %d\n", i)); err != nil {
+			if err := pages.Fill(fmt.Sprint("b", i), func(string) string { return fmt.Sprintf("$ new %d\n", i) }); err != nil {
 				t.Error(err)
 			}
 		})
@@ -54,7 +54,7 @@ func TestMissingAndUnclosedBlocksAreRefused(t *testing.T) {
 	const text = "# A\n```console first\ntext\n```console last\n```\n```console open\n"
 	pages := writePage(t, text)
 	for _, block := range []string{"missing", "first", "open"} {
-		if err := pages.Fill(block, "new\n"); err == nil {
+		if err := pages.Fill(block, func(string) string { return "new\n" }); err == nil {
 			t.Errorf("the block %s was filled", block)
 		}
 	}

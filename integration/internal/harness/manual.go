@@ -32,7 +32,7 @@ func (r Result) Show(t *testing.T, block string) Result {
 	}
 	if *update {
 		t.Logf("all output for %s:\n%s%s", block, r.Stderr, r.Stdout)
-		Must(t, pages.Fill(block, manual.Transcript(r.Args, r.Stderr+r.Stdout)))
+		Must(t, pages.Fill(block, func(old string) string { return manual.Transcript(r.Args, r.Stderr+r.Stdout, old) }))
 	}
 	return r
 }
