@@ -1,5 +1,5 @@
 // Package docs carries the generated reference of the roles in the binary:
-// the pages in roles/, which `go generate` writes from the roles' structs. It writes roles.md and alerts.md too.
+// the pages in roles/, which `go generate` writes from the roles' structs. It writes the other references too.
 package docs
 
 import "embed"

@@ -27,6 +27,9 @@ func run() error {
 	if pages["limits.md"], err = renderLimits(".."); err != nil {
 		return err
 	}
+	if pages["troubleshooting.md"], err = renderFaults(".."); err != nil {
+		return err
+	}
 	page, err := os.ReadFile("playbooks.md")
 	if err != nil {
 		return err

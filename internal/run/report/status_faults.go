@@ -67,7 +67,9 @@ func (s *statusView) formatImpact(impact runner.Impact, healthy bool) string {
 // formatFaults returns each cause, and below it its effects or their number.
 func (s *statusView) formatFaults(faults []diagnosis.Fault) string {
 	var out strings.Builder
+	var causes []runner.Event
 	for i, f := range faults {
+		causes = append(causes, f.Cause)
 		if i > 0 {
 			out.WriteString("\n")
 		}
@@ -77,10 +79,7 @@ func (s *statusView) formatFaults(faults []diagnosis.Fault) string {
 		}
 		out.WriteString(s.view.formatEffects(mergeEqual(f.Effects)))
 	}
-	if slices.ContainsFunc(faults, func(f diagnosis.Fault) bool { return hasCode(f.Cause) }) {
-		out.WriteString(s.view.formatCodeLegend())
-	}
-	return out.String()
+	return out.String() + s.view.formatCodeLegend(causes)
 }
 
 // formatVariant returns what differs in another host's report of a fault.
@@ -158,8 +157,18 @@ func formatCodeAndQuery(e runner.Event) (text string) {
 	return text
 }
 
-func (v *view) formatCodeLegend() string {
-	return "  " + v.colorize(dim, "(docs/troubleshooting.md has a section for each [code])") + "\n"
+// formatCodeLegend links the codes of the faults to their entries in the manual.
+func (v *view) formatCodeLegend(faults []runner.Event) string {
+	var anchors []string
+	for _, e := range faults {
+		if anchor := "#" + string(e.Finding.Code); hasCode(e) && !slices.Contains(anchors, anchor) {
+			anchors = append(anchors, anchor)
+		}
+	}
+	if len(anchors) == 0 {
+		return ""
+	}
+	return "  " + v.colorize(dim, "(see docs/troubleshooting.md"+strings.Join(anchors, ", ")+")") + "\n"
 }
 
 // foldEffect counts a fault that a run's diagnosis shows only with -v, and reports whether e is one. A repeat of the
@@ -182,8 +191,5 @@ func (v *view) diagnosisSection() string {
 	if v.folded > 0 {
 		text += "  " + describeFolded(v.folded) + "\n"
 	}
-	if slices.ContainsFunc(v.faults.list, hasCode) || slices.ContainsFunc(v.warnings.list, hasCode) {
-		text += v.formatCodeLegend()
-	}
-	return text
+	return text + v.formatCodeLegend(slices.Concat(v.faults.list, v.warnings.list))
 }

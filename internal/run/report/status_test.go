@@ -58,7 +58,7 @@ func TestStatus(t *testing.T) {
   db1: etcd: db3 is not healthy
     Read the logs with:
       pgrun logs -l db1 --service etcd
-  (docs/troubleshooting.md has a section for each [code])
+  (see docs/troubleshooting.md#ssh-failed)
 
   patroni  role     version  lag
   db1      leader   17.5
@@ -203,7 +203,7 @@ func TestStatusShowsTheImpactAndFoldsEffects(t *testing.T) {
     Or, if it is lost for good, run:
       pgrun remove-node.yml -e host=db2
 `
-	const legend = "  (docs/troubleshooting.md has a section for each [code])\n"
+	const legend = "  (see docs/troubleshooting.md#host-down)\n"
 	if want := head + "    (1 effect; -v shows it)\n" + legend; short.String() != want {
 		t.Errorf("got\n%s\nwant\n%s", &short, want)
 	}
