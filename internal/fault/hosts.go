@@ -49,7 +49,7 @@ const (
 	HelperUnusable Code = "helper-unusable"
 
 	// A database host has lost over a tenth of its memory since the last `site.yml`. After a boot, PostgreSQL runs
-	// with [provisional settings](hosts.md#change-a-hosts-memory). Lower any memory settings in `postgres.parameters`
+	// with [provisional settings](hosts.md#resize-a-host). Lower any memory settings in `postgres.parameters`
 	// and `os.sysctl` before you run `site.yml`.
 	MemoryReduced Code = "memory-reduced"
 
