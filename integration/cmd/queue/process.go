@@ -65,6 +65,7 @@ func (q *queue) runTest(ctx context.Context, test suite.Test) (result, string, e
 		return result{}, "", err
 	}
 	r := result{test: test.Name, verdict: passed, commit: q.revision.current, minutes: time.Since(began).Minutes()}
+	r.digest = q.revision.digests[test.Name]
 	if err := judgeRun(test, exit, string(output)); err != nil {
 		r.verdict = failed
 		return r, fmt.Sprintf(": %v\n%s", err, output), nil

@@ -35,7 +35,7 @@ func (q *queue) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if q.revision, err = readRevision(ctx, q.since); err != nil {
+	if q.revision, err = readRevision(ctx, q.since, tests); err != nil {
 		return err
 	}
 	if q.results, err = readResults(q.resultsPath(), q.revision); err != nil {

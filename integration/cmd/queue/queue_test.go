@@ -146,10 +146,12 @@ func TestStoppedRunContinues(t *testing.T) {
 func TestResultsBelongToTheirCode(t *testing.T) {
 	enterSampleRepository(t, "TestFails:2 TestPasses:1")
 	wantRun(t.Context(), t, options{}, "TestFails TestPasses")
-	for _, path := range []string{"new.go", "go.mod"} {
+	for _, path := range []string{"new.go", "integration/tests/sample/new_test.go", "go.mod"} {
 		writeFile(t, path, "module changed\n")
 		wantRun(t.Context(), t, options{list: true}, "", "total 0 0 2")
-		must(t, os.RemoveAll("new.go"))
+		if path != "go.mod" {
+			must(t, os.Remove(path))
+		}
 	}
 	commitAll(t)
 	wantRun(t.Context(), t, options{list: true, since: "HEAD"}, "", "total 0 0 2")
@@ -157,9 +159,20 @@ func TestResultsBelongToTheirCode(t *testing.T) {
 	wantRun(t.Context(), t, options{since: "nothing"}, "", "SINCE=nothing: want a commit")
 }
 
+func TestResultsOutlastChangesOfTheManualAndOtherTests(t *testing.T) {
+	enterSampleRepository(t, "TestFails:2 TestPasses:1")
+	wantRun(t.Context(), t, options{}, "TestFails TestPasses")
+	for _, path := range []string{"docs/page.md", "unit_test.go", "integration/tests/other/other_test.go"} {
+		writeFile(t, path, "changed\n")
+		wantRun(t.Context(), t, options{}, "", "total 1 1 0")
+		commitAll(t)
+		wantRun(t.Context(), t, options{}, "", "total 1 1 0")
+	}
+}
+
 func TestLaterFailureCancelsAPass(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "results.txt")
-	writeFile(t, path, "TestA passed aa 1.0\nTestA failed bb 1.0\nTestB failed bb 1.0\nTestB passed aa 1.0\n")
+	writeFile(t, path, "TestA passed aa 1.0 a\nTestA failed bb 1.0 b\nTestB failed bb 1.0 b\nTestB passed aa 1.0 a\n")
 	results, err := readResults(path, revision{current: "cc", earlier: []string{"aa", "bb"}})
 	must(t, err)
 	if len(results) != 0 {
@@ -169,14 +182,14 @@ func TestLaterFailureCancelsAPass(t *testing.T) {
 
 func TestDamagedResultIsNamed(t *testing.T) {
 	enterSampleRepository(t, "TestPasses:1")
-	writeFile(t, "bin/results.txt", "TestA passed aa 1.0\nTestB pas")
+	writeFile(t, "bin/results.txt", "TestA passed aa 1.0 a\nTestB pas")
 	wantRun(t.Context(), t, options{}, "", "results.txt:2: want a test")
 }
 
 func TestEarlierPassHidesNoFailure(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "results.txt")
-	writeFile(t, path, "TestA failed bb 1.0\nTestA passed aa 1.0\n")
-	results, err := readResults(path, revision{current: "bb", earlier: []string{"aa", "bb"}})
+	writeFile(t, path, "TestA failed bb 1.0 b\nTestA passed aa 1.0 a\n")
+	results, err := readResults(path, revision{earlier: []string{"aa", "bb"}, digests: digestsByTest{"TestA": "b"}})
 	must(t, err)
 	if results["TestA"].verdict != failed {
 		t.Errorf("results: %v", results)

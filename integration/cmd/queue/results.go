@@ -24,6 +24,7 @@ type result struct {
 	verdict verdict
 	commit  string
 	minutes float64
+	digest  string // of the code and the test
 }
 
 type resultsByTest map[string]result
@@ -35,7 +36,7 @@ func appendResult(path string, r result) error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(file, "%s %s %s %.1f\n", r.test, r.verdict, r.commit, r.minutes)
+	_, err = fmt.Fprintf(file, "%s %s %s %.1f %s\n", r.test, r.verdict, r.commit, r.minutes, r.digest)
 	return errors.Join(err, file.Close())
 }
 
@@ -56,27 +57,27 @@ func readResults(path string, at revision) (resultsByTest, error) {
 		}
 		r, ok := parseResult(line)
 		if !ok {
-			return nil, fmt.Errorf("%s:%d: want a test, passed or failed, a commit and minutes: correct or delete the line",
-				path, i+1)
+			return nil, fmt.Errorf("%s:%d: want a test, passed or failed, a commit, minutes and a digest: "+
+				"correct or delete the line", path, i+1)
 		}
 		// Concatenated files are not in the order of their commits.
-		if rank := at.rankCommit(r.commit); rank >= 0 && rank >= at.rankCommit(results[r.test].commit) {
+		if rank := at.rank(r); rank >= 0 && rank >= at.rank(results[r.test]) {
 			results[r.test] = r
 		}
 	}
-	maps.DeleteFunc(results, func(_ string, r result) bool { return r.verdict == failed && r.commit != at.current })
+	maps.DeleteFunc(results, func(_ string, r result) bool { return r.verdict == failed && !at.isCurrent(r) })
 	return results, nil
 }
 
 func parseResult(line string) (result, bool) {
 	words := strings.Fields(line)
-	if len(words) != 4 {
+	if len(words) != 5 {
 		return result{}, false
 	}
 	minutes, err := strconv.ParseFloat(words[3], 64)
 	if err != nil {
 		return result{}, false
 	}
-	r := result{test: words[0], verdict: verdict(words[1]), commit: words[2], minutes: minutes}
+	r := result{test: words[0], verdict: verdict(words[1]), commit: words[2], minutes: minutes, digest: words[4]}
 	return r, r.verdict == passed || r.verdict == failed
 }

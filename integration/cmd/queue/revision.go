@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/integration/docker"
+	"github.com/pgrun/pgrun/integration/internal/suite"
 )
 
 const commitLength = 8
@@ -17,21 +18,27 @@ const commitLength = 8
 type revision struct {
 	current string   // the commit; with uncommitted changes, followed by "+" and their digest
 	earlier []string // commits whose passes count too, the oldest first
+	digests digestsByTest
 }
 
-// rankCommit returns a greater number for a later commit, and -1 for one whose results do not count.
-func (r revision) rankCommit(commit string) int {
-	if commit == r.current {
+// isCurrent reports whether a test would now run the code that gave a result.
+func (r revision) isCurrent(of result) bool {
+	return of.test != "" && of.digest == r.digests[of.test]
+}
+
+// rank returns a greater number for a result of later code, and -1 for one that does not count.
+func (r revision) rank(of result) int {
+	if r.isCurrent(of) {
 		return len(r.earlier)
 	}
-	return slices.Index(r.earlier, commit)
+	return slices.Index(r.earlier, of.commit)
 }
 
 func runGit(ctx context.Context, args ...string) (string, error) {
 	return docker.Run(ctx, nil, "git", args...)
 }
 
-func readRevision(ctx context.Context, since string) (revision, error) {
+func readRevision(ctx context.Context, since string, tests []suite.Test) (revision, error) {
 	head, err := runGit(ctx, "rev-parse", "HEAD")
 	if err != nil {
 		return revision{}, err
@@ -41,6 +48,9 @@ func readRevision(ctx context.Context, since string) (revision, error) {
 		return revision{}, err
 	}
 	r := revision{current: head[:commitLength] + changes}
+	if r.digests, err = digestTests(ctx, tests); err != nil {
+		return revision{}, err
+	}
 	if since == "" {
 		return r, nil
 	}
@@ -60,12 +70,11 @@ func digestChanges(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	// Of untracked files only code counts: the run's own output may be among the others.
-	untracked, err := runGit(ctx, "ls-files", "-z", "--others", "--exclude-standard", "*.go", "*.yml", "*.tmpl", "*.sql")
+	untracked, err := listUntrackedCode(ctx)
 	if err != nil {
 		return "", err
 	}
-	for path := range strings.FieldsFuncSeq(untracked, func(r rune) bool { return r == 0 }) {
+	for _, path := range untracked {
 		content, err := os.ReadFile(path)
 		if err != nil {
 			return "", err
