@@ -162,7 +162,7 @@ func TestResultsBelongToTheirCode(t *testing.T) {
 func TestResultsOutlastChangesOfTheManualAndOtherTests(t *testing.T) {
 	enterSampleRepository(t, "TestFails:2 TestPasses:1")
 	wantRun(t.Context(), t, options{}, "TestFails TestPasses")
-	for _, path := range []string{"docs/page.md", "unit_test.go", "integration/tests/other/other_test.go"} {
+	for _, path := range []string{"manual/page.md", "unit_test.go", "integration/tests/other/other_test.go"} {
 		writeFile(t, path, "changed\n")
 		wantRun(t.Context(), t, options{}, "", "total 1 1 0")
 		commitAll(t)

@@ -19,7 +19,8 @@ func TestFaultsShowTheirCodeAndCommands(t *testing.T) {
 	}
 	const data = `"code":"stuck","object":"a","commands":[{"command":"true","host":"db1"},` +
 		`{"command":"pgrun site.yml","args":["site.yml"]}],"query":"SELECT\n1","headline":"it hangs"}`
-	const text = "db1: it hangs [stuck] Query: SELECT 1 Run on db1: true Then run: pgrun site.yml (docs/troubleshooting"
+	const text = "db1: it hangs [stuck] Query: SELECT 1 Run on db1: true Then run: pgrun site.yml (see docs/" +
+		"troubleshooting.md#stuck)"
 	var out strings.Builder
 	hosts, cluster := []string{"db1"}, func(string) string { return "orders" }
 	for r, want := range map[Reporter]string{
