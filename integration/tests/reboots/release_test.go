@@ -75,7 +75,8 @@ func TestNextRelease(t *testing.T) {
 
 	m.RewriteInventory(t, "postgres_version: 15", "postgres_version: 17")
 	m.run(t, "major-upgrade.yml", "-e", "rehearse=true").Want(t, 0).WantMentions(t, "another release of ICU")
-	m.run(t, "major-upgrade.yml", "-e", "finish=true").Want(t, 0)
+	m.run(t, "major-upgrade.yml", "-e", "consent=test-release").Want(t, 0)
+	m.run(t, "major-upgrade.yml", "-e", "finish=true", "-e", "consent=test-release").Want(t, 0)
 	m.AwaitMembers(t, time.Minute)
 	traffic.Finish(t, "the change of release", 30*time.Second)
 	for _, name := range []string{"db1", "db2", "db3"} {
