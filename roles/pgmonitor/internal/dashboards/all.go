@@ -106,7 +106,11 @@ func hostsDashboard() Dashboard {
 		{Title: "Steps that it changed", Expression: `pgrun_run_changed_steps{@}`, Table: true},
 		{Title: "Load", Expression: `node_load1{@}`},
 		{Title: "Memory in use", Expression: `1 - node_memory_MemAvailable_bytes{@} / node_memory_MemTotal_bytes{@}`, Unit: "percentunit"},
-		{Title: "Disks in use", Expression: `1 - node_filesystem_avail_bytes{@, fstype!~"tmpfs|ramfs"} / node_filesystem_size_bytes{@}`, Unit: "percentunit", Legend: "{{mountpoint}} on {{instance}}"},
+		{
+			Title: "Disks in use", Unit: "percentunit", Legend: "{{mountpoint}} on {{instance}}",
+			Expression: `1 - node_filesystem_avail_bytes{@, fstype!~"tmpfs|ramfs"} / (node_filesystem_size_bytes{@}` +
+				` - node_filesystem_free_bytes{@} + node_filesystem_avail_bytes{@})`,
+		},
 		{Title: "Disks busy", Expression: `rate(node_disk_io_time_seconds_total{@}[$__rate_interval])`, Unit: "percentunit", Legend: "{{device}} on {{instance}}"},
 		{Title: "Written to disks per second", Expression: `rate(node_disk_written_bytes_total{@}[$__rate_interval])`, Unit: "Bps", Legend: "{{device}} on {{instance}}"},
 		{Title: "Received per second", Expression: `sum by (instance) (rate(node_network_receive_bytes_total{@, device!="lo"}[$__rate_interval]))`, Unit: "Bps"},
