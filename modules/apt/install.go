@@ -134,7 +134,8 @@ func allowRemovals(argv []string) []string {
 // replacesLibraries reports whether an upgrade has failed only because it must remove libraries, which a new release
 // of the system has renamed. apt would also remove any program that still needs them.
 func replacesLibraries(ctx context.Context, r modules.Reader, argv []string, failure error) bool {
-	if exit, is := errors.AsType[*modules.ExitError](failure); !is || !strings.Contains(exit.Stderr, "remove is disabled") {
+	exit, is := errors.AsType[*modules.ExitError](failure)
+	if !is || !strings.Contains(exit.Stderr, "remove is disabled") {
 		return false
 	}
 	names := argv[slices.Index(argv, "--"):]

@@ -51,7 +51,8 @@ type Role struct {
 	// number when you remove a host permanently.
 	Expected Counts `yaml:"expected"`
 	// This host's location: a data centre or region that can be lost as a whole. The default is the region for a host from
-	// EC2, and none for others. Either all hosts of a cluster have a site or none has. See docs/topologies.md#several-sites.
+	// EC2, and none for others. Either all hosts of a cluster have a site or none has. See
+	// docs/topologies.md#several-sites.
 	Site string `yaml:"site" placement:"site"`
 	// The site where the leader should be. Its members bootstrap a new cluster, and are preferred in a failover over
 	// equally fit members. A healthy leader at another site is not moved, but `pgrun status` reports it.

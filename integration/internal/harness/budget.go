@@ -9,8 +9,8 @@ import (
 // IsBenchmarking reports whether the tests run under make bench, that is, one lab at a time on an idle machine.
 func IsBenchmarking() bool { return os.Getenv("PGRUN_BENCH") != "" }
 
-// CheckBudget compares a median with its budget in ARCHITECTURE.md#budgets. Durations depend on load, so exceeding it fails the
-// test only under make bench.
+// CheckBudget compares a median with its budget in ARCHITECTURE.md#budgets. Durations depend on load, so exceeding it
+// fails the test only under make bench.
 func CheckBudget(t testing.TB, what string, median, budget time.Duration) {
 	t.Helper()
 	if median <= budget {

@@ -16,7 +16,8 @@ import (
 
 const sessionPool = "databases: [{name: feeds, pool_mode: session}]"
 
-// TestApplications does an application's everyday work as docs/connecting.md#applications says, under the traffic of nine clients.
+// TestApplications does an application's everyday work as docs/connecting.md#applications says, under the traffic of
+// nine clients.
 func TestApplications(t *testing.T) {
 	t.Parallel()
 	s := startSite(t, "applications", "processes: 2", "processes: 2\n      "+sessionPool)

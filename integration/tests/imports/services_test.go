@@ -18,7 +18,8 @@ const (
 	shareTables    = "SET lock_timeout"
 )
 
-// TestImportFromServices follows docs/import.md#prepare-the-source-of-an-import and the steps of init --from, for each kind of source.
+// TestImportFromServices follows docs/import.md#prepare-the-source-of-an-import and the steps of init --from, for each
+// kind of source.
 func TestImportFromServices(t *testing.T) {
 	t.Parallel()
 	c := startOrResumeLab(t, lab.Config{Name: "import-services", Extras: lab.Extras{Stage: "fixture"},

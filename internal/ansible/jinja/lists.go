@@ -167,7 +167,8 @@ func unionFilter(c *call) *yaml.Node {
 	return c.keepDistinct(all, func(v *yaml.Node) *yaml.Node { return v })
 }
 
-// setOperation implements filters such as intersect and difference. Unlike Python's sets, it preserves the order of items.
+// setOperation implements filters such as intersect and difference. Unlike Python's sets, it preserves the order of
+// items.
 func setOperation(c *call) *yaml.Node {
 	const left, right, both = 1, 2, 3
 	where := make(map[valueKey]int, len(c.in.Content))

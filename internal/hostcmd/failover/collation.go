@@ -193,7 +193,8 @@ func (m *member) endSessions(ctx context.Context, databases []string) error {
 SELECT pg_catalog.count(pg_catalog.pg_terminate_backend(pid)) FROM pg_catalog.pg_stat_activity
   WHERE backend_type OPERATOR(pg_catalog.=) 'client backend'
     AND (client_addr IS NOT NULL OR usename OPERATOR(pg_catalog.<>) 'postgres')
-    AND `+quote.Literal(string(names))+`::pg_catalog.jsonb OPERATOR(pg_catalog.?|) ARRAY[datname::pg_catalog.text, 'all']`)
+    AND `+quote.Literal(string(names))+`::pg_catalog.jsonb
+      OPERATOR(pg_catalog.?|) ARRAY[datname::pg_catalog.text, 'all']`)
 	return err
 }
 

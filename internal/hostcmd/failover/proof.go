@@ -213,8 +213,8 @@ func (p *proof) checkReplay(ctx context.Context, c *cluster, own node, others []
 	return errors.New("this member's replay hangs")
 }
 
-// checkCollations makes a member that sorts differently the last choice, unless an operator has chosen it: it passes the
-// key to another replica as soon as that one has all its WAL. Failing that, it blocks the affected databases.
+// checkCollations makes a member that sorts differently the last choice, unless an operator has chosen it: it passes
+// the key to another replica as soon as that one has all its WAL. Failing that, it blocks the affected databases.
 func (p *proof) checkCollations(ctx context.Context, c *cluster, own rules.Replica, others []rules.Replica,
 	request manualRequest,
 ) error {

@@ -121,7 +121,8 @@ func FormatCommand(dir string) advice.Text {
 		variable = "{" + ToVariable + ": " + string(text) + "}"
 	}
 	return advice.Command("bundle.yml", "-e", variable).Say(" (the first host downloads; if it has no network, name a " +
-		"machine that has, with `-i ADDRESS, -l ADDRESS` after the inventory's -i, or with --local; see docs/install.md#bundles-of-packages)")
+		"machine that has, with `-i ADDRESS, -l ADDRESS` after the inventory's -i, or with --local; " +
+		"see docs/install.md#bundles-of-packages)")
 }
 
 var plainPath = regexp.MustCompile(`^[\w:./+-]+$`)

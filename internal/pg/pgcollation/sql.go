@@ -94,7 +94,8 @@ func (s Scope) SelectSurvey() string {
 
 // A rebuild is one session that runs BeginRebuild, the rows of ListStatements, and EndRebuild.
 
-// BeginRebuild waits for a rebuild that the watch or a playbook is running. No replica may be there to confirm a commit.
+// BeginRebuild waits for a rebuild that the watch or a playbook is running. No replica may be there to confirm a
+// commit.
 const BeginRebuild = `SET client_encoding TO 'SQL_ASCII';
 SET lock_timeout = 0;
 SET synchronous_commit = local;

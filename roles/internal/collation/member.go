@@ -61,7 +61,9 @@ func UntilRebuilt(v *runner.View, prefix, former string) modules.Until {
 
 func readGauge(record failover.CollationRecord) gauge.Reading {
 	r := record.Rebuild
-	return gauge.Reading{What: "REINDEX on " + record.Primary, Unit: "indexes", Done: r.Done, Total: r.Total, Pulse: r.Pulse}
+	return gauge.Reading{
+		What: "REINDEX on " + record.Primary, Unit: "indexes", Done: r.Done, Total: r.Total, Pulse: r.Pulse,
+	}
 }
 
 // readRunning returns the libraries of the server that runs on a data directory, as the watch determines them.

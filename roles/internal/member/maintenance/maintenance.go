@@ -29,8 +29,8 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/patroni/probe"
 	"github.com/pgrun/pgrun/roles/internal/status/observe"
 	"github.com/pgrun/pgrun/roles/internal/timestamp"
-	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/roles/internal/updates"
+	"github.com/pgrun/pgrun/runner"
 )
 
 // Work holds what maintenance needs from the patroni section.

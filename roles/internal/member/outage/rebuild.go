@@ -28,7 +28,8 @@ func (out *Outage) planRebuild(ctx context.Context, t *runner.Target, name strin
 		return refusal.Advise(obstacles...)
 	}
 	if !collation.Reindex().IsGiven(t.Observer) {
-		return refusal.Next("to accept that, run %s", advice.Command("switchover.yml", "-e", "to="+name, "-e", "reindex=true"))
+		return refusal.Next("to accept that, run %s",
+			advice.Command("switchover.yml", "-e", "to="+name, "-e", "reindex=true"))
 	}
 	out.affected.WarnOfPartitions(t.Warn)
 	return nil

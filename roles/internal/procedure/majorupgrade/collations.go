@@ -100,7 +100,8 @@ func (j *job) rebuildStale(ctx context.Context) error {
 			"psql` on %s; then run major-upgrade.yml again", j.Host.Name)
 	}
 	for _, name := range j.plan.Reindex {
-		if err := j.Ensure(ctx, collation.RebuildStep(batch.Database{Server: j.new.Server(), Name: name}, explain)); err != nil {
+		database := batch.Database{Server: j.new.Server(), Name: name}
+		if err := j.Ensure(ctx, collation.RebuildStep(database, explain)); err != nil {
 			return err
 		}
 	}

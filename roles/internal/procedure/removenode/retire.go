@@ -34,7 +34,7 @@ func checkSuccessors(ctx context.Context, t *runner.Target) error {
 	}
 	if t.Host.HasGuests() {
 		return runner.Refusing("%s also keeps the backups of other clusters", t.Host.Name).
-			Next("give those clusters another backup host first: see docs/shared-backup-host.md#remove-a-guest")
+			Next("give those clusters another backup host first: see docs/backups.md#remove-a-guest")
 	}
 	if err := refuseLastBalancer(ctx, t.Observer); err != nil {
 		return err

@@ -26,7 +26,8 @@ func (j *job) rebuildStale(ctx context.Context, h modules.Host) error {
 	affected, _ := collation.SurveyServer(ctx, h, server, pgcollation.Providers{})
 	for _, s := range affected {
 		if err := collation.Rebuild(ctx, h, batch.Database{Server: server, Name: s.Database}); err != nil {
-			j.Warn("the database %s stays blocked until its indexes on text are rebuilt: see `pgrun status`: %v", s.Database, err)
+			j.Warn("the database %s stays blocked until its indexes on text are rebuilt: see `pgrun status`: %v",
+				s.Database, err)
 		}
 	}
 	return ctx.Err()
