@@ -133,7 +133,8 @@ func TestAFailureBeforeTheCommitRollsBack(t *testing.T) {
 
 func TestAFailureAfterTheCommitIsContinued(t *testing.T) {
 	for _, x := range [][]string{
-		{"db2", "mv --no-target-directory"}, {"db1", "-p 5432 ", "json_agg(datname"}, {"db2", "upgrade-discard 15"},
+		{"db2", "mv --no-target-directory"}, {"db1", "/17/bin/", "-p 5432 ", "json_agg(datname"},
+		{"db2", "upgrade-discard 15"},
 	} {
 		w := newWorld(t, 3)
 		w.failOnce(x[0], x[1:]...)
