@@ -1,4 +1,4 @@
-# Fills a new cluster from a running PostgreSQL 12 or later.
+# Fills a new cluster from PostgreSQL 12 or later.
 # It rehearses on a scratch server, copies roles, schemas and rows by logical
 # replication, verifies the copy, and keeps following. The source may be a
 # managed service, but may not use TimescaleDB or Citus.

@@ -1,10 +1,11 @@
 # Takes a host out of its cluster, even a lost one.
-# If the host can be reached, it hands its work over, and its services are stopped
-# for good. It may also be missing from the inventory. Afterwards take it out of the
-# inventory, and run site.yml. To replace a host, first add its successor with
-# site.yml. With -t etcd, only its etcd is removed; then take it out of the group
-# etcd. A bogus member entry in etcd is removed too, if no Patroni responds for it.
-# A backup host's backups do not move: see docs/backups.md#replace-the-backup-host.
+# If the host can be reached, it hands its work over, and its services are
+# stopped for good. It may also be missing from the inventory. Afterwards take
+# it out of the inventory, and run site.yml. To replace a host, first add its
+# successor with site.yml. With -t etcd, only its etcd is removed; then take it
+# out of the group etcd. A bogus member entry in etcd is removed too, if no
+# Patroni responds for it. A backup host's backups do not move: see
+# docs/backups.md#replace-the-backup-host.
 #
 # Interrupts: the host's sessions; a leader switches over first, and a balancer hands over its virtual IPs
 # Deletes: its membership of etcd and Patroni, and its keys for etcd; its data stays. A switchover empties
