@@ -202,6 +202,7 @@ func TestStatusShowsTheImpactAndFoldsEffects(t *testing.T) {
     Start that host, or repair its network.
     Or, if it is lost for good, run:
       pgrun remove-node.yml -e host=db2
+    Then take it out of the inventory, or this fault stays.
 `
 	const legend = "  (see docs/troubleshooting.md#host-down)\n"
 	if want := head + "    (1 effect; -v shows it)\n" + legend; short.String() != want {

@@ -207,7 +207,8 @@ func adviseRemoval(faults []Fault, impact runner.Impact) {
 	if dead := &faults[0]; slices.ContainsFunc(dead.Effects, func(e runner.Event) bool {
 		return e.Finding.Layer == runner.LayerEtcd || e.Finding.Layer == runner.LayerReplication
 	}) {
-		dead.addAdvice(advice.Say("or, if it is lost for good, ").Run("remove-node.yml", "-e", "host="+dead.Cause.Host))
+		dead.addAdvice(advice.Say("or, if it is lost for good, ").Run("remove-node.yml", "-e", "host="+dead.Cause.Host).
+			Say(", then take it out of the inventory, or this fault stays"))
 	}
 }
 
