@@ -130,7 +130,7 @@ func TestNormalizeArgs(t *testing.T) {
 		"site.yml -T 5":                  "-T: set ansible_timeout (in seconds) in the inventory",
 		"site.yml --subset db1":          "--subset: write --limit",
 		"site.yml --list-tags":           "--list-tags: --list-tasks shows the tags of each role",
-		"inventory --limit db1":          "--limit: pgrun inventory shows all hosts; --host HOST and --explain HOST show one",
+		"inventory --limit db1":          "--limit: this command covers all hosts; pgrun inventory --host HOST shows one",
 		"site.yml --vault-password-file": "--vault-password-file needs a value",
 		"inventory --become":             "--become: this flag applies to tasks, which only playbooks and pgrun exec run",
 		"inventory --check":              "unknown flag --check (pgrun --help lists them)",

@@ -87,7 +87,7 @@ func refusedFlag(name string) string {
 		{"y", "to consent, use -e consent=NAME; to see a host's variables as YAML, pgrun inventory --host HOST"},
 		{"inventory-file", "write --inventory"},
 		{"subset", "write --limit"},
-		{"limit l", "pgrun inventory shows all hosts; --host HOST and --explain HOST show one"},
+		{"limit l", "this command covers all hosts; pgrun inventory --host HOST shows one"},
 		{"vars yaml toml export", "pgrun inventory --host HOST shows a host's variables as YAML; " +
 			"--list shows all hosts as JSON"},
 		{"output", "redirect the output with > FILE"},

@@ -55,6 +55,7 @@ func refuseLastBalancer(ctx context.Context, o *runner.Observer) error {
 	if len(reasons) > 0 {
 		return runner.Refusing("no other balancer can take the clients of %s", o.Host.Name).
 			Because("%s", strings.Join(reasons, "; ")).
+			Next("if a balancer was removed earlier, take it out of the inventory, or site.yml brings it back").
 			Next("run `pgrun site.yml`, and then this playbook again")
 	}
 	return runner.Refusing("%s is the only balancer", o.Host.Name).Because("its clients could not reach the database").
