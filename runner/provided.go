@@ -22,7 +22,7 @@ type Downtime struct {
 	Refusal *advice.Problem
 	// Stopped is set if the host has stopped completely.
 	Stopped bool
-	// Ending is set while start.yml is unfinished. Other runs are allowed then, because it may need a repair.
+	// Ending is set while start.yml or a removal is unfinished. Other runs are allowed then, for repairs.
 	Ending bool
 	// Removed is set if remove-node.yml has taken the host out of its cluster. site.yml may bring it back.
 	Removed bool

@@ -7,6 +7,8 @@ const (
 
 	// `remove-node.yml` has taken the host out of the cluster, but the inventory still has it. Take it out, and run
 	// `site.yml`. To keep the host after all, see [Remove a host](hosts.md#remove-a-host).
+	//
+	// If the removal of a balancer was interrupted, repeat its command first.
 	HostRemoved Code = "host-removed"
 
 	// The host accepts connections, but neither its SSH server nor its services respond. Restart the host.

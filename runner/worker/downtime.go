@@ -30,7 +30,7 @@ func (s *session) answerSetup(ctx context.Context, setup *wire.Setup) *wire.Read
 	if !setup.Shows {
 		s.foreign = s.refuseForeign(ctx)
 	}
-	return &wire.Ready{Downtime: s.engine.Failure(s.foreign), IsRemoved: down != nil && down.Removed}
+	return &wire.Ready{Downtime: s.engine.Failure(s.foreign), IsRemoved: down != nil && down.Removed && !down.Ending}
 }
 
 func (s *session) refuseForeign(ctx context.Context) error {

@@ -37,6 +37,7 @@ func listHostRules() table {
 		{lostConnections().with(fault.SSHFailed), isAnywhere, unexplained()},
 
 		{codes(fault.HostRemoved), sharesSuspect, symptoms()},
+		{codes(fault.HostRemoved), isSameHost, stoppedService()},            // while the removal is unfinished
 		{codes(fault.HostRemoved), isAnywhere, codes(fault.MetricsMissing)}, // Prometheus still has its targets
 		{codes(fault.ForeignHost), sharesSuspect, symptoms()},
 		{codes(fault.ForeignHost), isAnywhere, codes(fault.NotInstalled, fault.FileMissing, fault.CertificateMissing,

@@ -32,6 +32,14 @@ func drainDue(ctx context.Context, o *runner.Observer) (string, error) {
 	return "it still accepts clients", nil
 }
 
+// runDrain leaves a record first. Without it, status would take the stopped services of an interrupted run for faults.
+func runDrain(ctx context.Context, t *runner.Target) error {
+	if err := (downtime.Removal{IsUnfinished: true, Host: t.Host.Name}).Save(ctx, t); err != nil {
+		return err
+	}
+	return virtual.Retire(ctx, t)
+}
+
 // refuseLastBalancer refuses unless another balancer can serve all clients of this one.
 func refuseLastBalancer(ctx context.Context, o *runner.Observer) error {
 	if why, err := drainDue(ctx, o); err != nil || why == "" {

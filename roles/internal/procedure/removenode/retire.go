@@ -10,7 +10,6 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/footprint"
 	"github.com/pgrun/pgrun/roles/internal/removevars"
 	"github.com/pgrun/pgrun/roles/internal/state/downtime"
-	"github.com/pgrun/pgrun/roles/internal/virtual"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -19,7 +18,7 @@ func HostActions() []runner.Action {
 	takes := naming.Departs()
 	return []runner.Action{
 		{Name: "removable", Takes: takes, Unanimous: true, Do: checkSuccessors},
-		{Name: "drain", Takes: takes, OneByOne: true, Due: drainDue, Before: refuseLastBalancer, Do: virtual.Retire},
+		{Name: "drain", Takes: takes, OneByOne: true, Due: drainDue, Before: refuseLastBalancer, Do: runDrain},
 		{Name: "retire", Takes: takes, Unanimous: true, Do: runRetire},
 	}
 }

@@ -87,3 +87,19 @@ func TestARetiredHostCountsAsRemovedUntilItReturns(t *testing.T) {
 		t.Errorf("site.yml has not taken the host back: %v", err)
 	}
 }
+
+func TestAnInterruptedDrainIsAnUnfinishedRemoval(t *testing.T) {
+	c, h := newBalancers(true)
+	target, _ := c.Target(t, "lb1", "cluster", h, false)
+	_ = c.Action(t, "lb1", "cluster", "drain").Do(t.Context(), target) // the record must not depend on its outcome
+	down := downtime.FindDowntime(t.Context(), h, "orders")
+	if down == nil || !down.Ending || !strings.Contains(down.Refusal.Error(), "remove-node.yml -e host=lb1") {
+		t.Fatalf("after the drain, the host has the downtime %+v", down)
+	}
+	if err := c.Action(t, "lb1", "cluster", "retire").Do(t.Context(), target); err != nil {
+		t.Fatal(err)
+	}
+	if down = downtime.FindDowntime(t.Context(), h, "orders"); down == nil || down.Ending {
+		t.Errorf("after the removal, the host has the downtime %+v", down)
+	}
+}

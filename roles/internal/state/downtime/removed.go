@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 
+	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/footprint"
@@ -13,8 +14,11 @@ import (
 // Removal is a host's record that remove-node.yml has taken it out of its cluster. It is a stored format.
 type Removal struct {
 	// Units were left stopped and disabled. If one is live, the host has been brought back.
-	Units  []string       `json:"units"`
-	Format release.Format `json:"format"`
+	Units []string `json:"units"`
+	// IsUnfinished is set from the drain of a balancer until the host's other services have stopped.
+	IsUnfinished bool           `json:"is_unfinished,omitempty"`
+	Host         string         `json:"host,omitempty"`
+	Format       release.Format `json:"format"`
 }
 
 func removalPath(cluster string) string { return StateDir + "/" + cluster + ".removed.json" }
@@ -38,6 +42,12 @@ func findRemoval(ctx context.Context, r modules.Reader, cluster string) *runner.
 	var record Removal
 	if text, err := r.ReadFile(ctx, removalPath(cluster), 0); err != nil || json.Unmarshal(text, &record) != nil {
 		return nil
+	}
+	if record.IsUnfinished {
+		return &runner.Downtime{Removed: true, Ending: true,
+			Refusal: runner.Refusing("the removal of this host from %s has not finished", cluster).
+				Next("to finish it, run %s", advice.Command("remove-node.yml", "-e", "host="+record.Host)).
+				Next("or, to bring the host back, run `pgrun site.yml`")}
 	}
 	if live, err := footprint.SelectUnits(ctx, r, record.Units, IsLive); err != nil || len(live) > 0 {
 		return nil
