@@ -129,7 +129,7 @@ CREATE OR REPLACE FUNCTION fold(text) RETURNS text IMMUTABLE RETURN lower($1)`)
 	c.AwaitMembers(t, 2*time.Minute)
 
 	harness.Run(t, "failover.yml", "-i", c.Inventory(), "-e", "from="+same.Name, "-e", "to="+differing.Name,
-		"-e", "consent=test-glibc").Want(t, harness.ExitRefused).WantOutput(t, "blocks app until")
+		"-e", "consent=test-glibc").Want(t, harness.ExitRefused).WantOutput(t, "[collation-rebuild]")
 	awaitStatus(harness.ExitRefused, "could not create unique index")
 	if err := harness.WriteThroughPool(t, c.Endpoint(t, 5000)); err == nil || !strings.Contains(err.Error(), "pg_hba") {
 		t.Errorf("a client of the stale database got %v", err)

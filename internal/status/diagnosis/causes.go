@@ -104,6 +104,7 @@ func listClientRules() table {
 		{codes(fault.DatabaseClosed), isAnywhere, codes(fault.PoolerLookupFailed)},
 		{codes(fault.CollationRebuild), isAnywhere,
 			codes(fault.LoginsRefused, fault.PoolerErrors, fault.PoolerNoServer, fault.PoolerLookupFailed)},
+		{codes(fault.CollationRebuild), isSameHost, codes(fault.CollationMismatch)}, // the rebuild ends it
 
 		{join(brokenPooler(), brokenBalancer()), isSuspect, clientSymptoms()},
 		{codes(fault.BalancerNoPrimary, fault.BackendDisabled, fault.PoolerUnhealthy), isBrokenSuspect,

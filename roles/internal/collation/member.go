@@ -99,7 +99,11 @@ func (m Member) ReadStatus(ctx context.Context, o *runner.Observer) (status runn
 		// It has the primary's libraries, and loses its tags once it has replayed the rebuild.
 	case !m.Node.TakesWrites():
 		status.AddFindings(describeReplica(f, o.Host.Name, differing, changes))
-	case record.Primary != o.Host.Name:
+	case record.Primary != o.Host.Name: // a promotion blocks the databases before the watch publishes its work
+		if rules, _ := modules.ReadText(ctx, o, m.Data+"/pg_hba.conf"); pgcollation.IsMarked(rules) {
+			status.AddFindings(describeBlock(o.Host, "some databases", advice.Say("wait for the rebuild")).
+				Explain("Its watch has not begun the rebuild yet."))
+		}
 	case record.Rebuild != nil:
 		status.AddFindings(describeRebuild(o.Host, record)...)
 	case len(changes) > 0:
@@ -128,18 +132,20 @@ func describeRebuild(host runner.Peer, record failover.CollationRecord) []runner
 		return nil
 	}
 	blocked := quote.Printable(strings.Join(r.Blocked, ", "))
-	f := runner.Finding{
-		Code: fault.CollationRebuild, Layer: runner.LayerClients, Kind: runner.FaultCause, Broken: true,
-		Hinders: runner.Writes | runner.Reads, Harm: "clients of " + blocked + " are rejected",
-	}
-	what := host.Name + " blocks " + blocked + " until the indexes on text are rebuilt"
 	if r.Error == "" {
-		return []runner.Finding{f.Cure(what, advice.Say("wait for the rebuild")).Explain("It has done %s.",
-			readGauge(record).Amount())}
+		return []runner.Finding{describeBlock(host, blocked, advice.Say("wait for the rebuild")).
+			Explain("It has done %s.", readGauge(record).Amount())}
 	}
-	return []runner.Finding{f.Cure(what, advice.Say("repair the rows or drop the index; the rebuild then continues by "+
-		"itself. To enter the database, ").RunOn(host.Name, "sudo -u postgres psql")).
-		Explain("REINDEX fails in %s", quote.Printable(r.Error))}
+	cure := advice.Say("repair the rows or drop the index; the rebuild then continues by itself. To enter the database, ").
+		RunOn(host.Name, "sudo -u postgres psql")
+	return []runner.Finding{describeBlock(host, blocked, cure).Explain("REINDEX fails in %s", quote.Printable(r.Error))}
+}
+
+func describeBlock(host runner.Peer, databases string, cure advice.Text) runner.Finding {
+	return runner.Finding{
+		Code: fault.CollationRebuild, Layer: runner.LayerClients, Kind: runner.FaultCause, Broken: true,
+		Hinders: runner.Writes | runner.Reads, Harm: "clients of " + databases + " are rejected",
+	}.Cure(host.Name+" blocks "+databases+" until the indexes on text are rebuilt", cure)
 }
 
 func describeStale(host runner.Peer, s pgcollation.Survey) runner.Finding {
