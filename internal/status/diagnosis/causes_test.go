@@ -18,7 +18,7 @@ var standalone = codes(fault.Other, fault.FailoverImpossible, fault.UnattendedRu
 	fault.MemoryReduced, fault.CommitsLost, fault.NoRepository, fault.MembersWithoutTLS,
 	fault.SlotNotPermanent, fault.RotationUnfinished,
 	fault.StandbySlotLost, fault.PoolerProcessMissing, fault.ImportSlotNearLimit,
-	fault.RestoreTestUnfinished, fault.RestoreLeftover, fault.PasswordExpiring, fault.CollationMismatch,
+	fault.RestoreTestUnfinished, fault.RestoreLeftover, fault.PasswordExpiring,
 	fault.ConfigurationDrift, fault.RecoveryConflicts, fault.ImportRollbackFailing, fault.ImportCopyDiffers,
 	fault.ImportCopyStalled, fault.ImportSourceWritten, fault.InstanceStopped)
 
