@@ -23,10 +23,10 @@ func TestImportSmall(t *testing.T) {
 	m.setHiddenSettings(t)
 	m.Site(t).Want(t, 0)
 	m.run(t, "import.yml", m.from(), keyless, "--check").Want(t, harness.ExitWouldChange)
-	m.run(t, "import.yml", m.from(), keyless, harness.NoOutage).Want(t, 0)
+	m.copyManyTables(t)
 	m.source.load(t, "access_changes")
 	m.run(t, "import-switchover.yml", consent).Want(t, harness.ExitRefused).
-		WantMentions(t, "-e accept=LOGIN_of_leaver,membership_of_report_in_accountants")
+		WantMentions(t, "-e accept=wider-right:LOGIN+of+leaver,wider-right:membership+of+report+in+accountants")
 	m.changeAccessInInventory(t)
 	m.run(t, "import-switchover.yml", consent, harness.NoOutage).WantOutageRefused(t)
 	m.run(t, "import-switchover.yml", "--check").Want(t, harness.ExitWouldChange)

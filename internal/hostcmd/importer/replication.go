@@ -120,9 +120,9 @@ func (l *link) formatPublisher(publisher, subscriber server) string {
 		formatKeyword("options", formatSenderOptions(publisher)))
 }
 
-// createSubscription runs CREATE SUBSCRIPTION. With the default of synchronous_commit, a failover of the subscriber
-// would lose rows that the slot has passed.
-func (l *link) createSubscription(ctx context.Context, name string, starts bool) error {
+// createSubscription runs CREATE SUBSCRIPTION, and further statements in its transaction. With the default of
+// synchronous_commit, a failover of the subscriber would lose rows that the slot has passed.
+func (l *link) createSubscription(ctx context.Context, name string, starts bool, then ...string) error {
 	options := fmt.Sprintf("(create_slot = false, slot_name = %s, synchronous_commit = on, enabled = %t, "+
 		"copy_data = %[2]t", l.slot(), starts)
 	publisher, subscriber, err := readBoth(ctx, l, (*session).readServer)
@@ -132,8 +132,9 @@ func (l *link) createSubscription(ctx context.Context, name string, starts bool)
 	if subscriber.Major >= 16 { // a table's owner may be subject to a policy, or have given up a privilege
 		options += ", run_as_owner = true"
 	}
-	return l.to.exec(ctx, "CREATE SUBSCRIPTION "+name+" CONNECTION "+l.formatPublisher(publisher, subscriber)+
-		" PUBLICATION "+l.name+" WITH "+options+")")
+	create := "CREATE SUBSCRIPTION " + name + " CONNECTION " + l.formatPublisher(publisher, subscriber) +
+		" PUBLICATION " + l.name + " WITH " + options + ")"
+	return l.to.exec(ctx, append([]string{create}, then...)...)
 }
 
 func (l *link) alterSubscription(ctx context.Context, how string) error {
@@ -164,6 +165,9 @@ func (l *link) subscribe(ctx context.Context) error {
 	}
 	if err := l.emptyUnsubscribed(ctx); err != nil {
 		return err
+	}
+	if bulk := chooseBulk(l.replicated); bulk != nil {
+		return l.subscribeAfterBulk(ctx, bulk)
 	}
 	return l.createSubscription(ctx, l.name, true)
 }
