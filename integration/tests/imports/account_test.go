@@ -104,7 +104,7 @@ func (m migration) carryAccount(t *testing.T) {
 TRUNCATE parents CASCADE; INSERT INTO parents VALUES (2)`)
 	refused := m.run(t, "import-switchover.yml", consent, lostPassword).Want(t, harness.ExitRefused)
 	accept := findAccept(t, refused)
-	if accept != "--extra-vars=accept=public.snapshot" {
+	if accept != "--extra-vars=accept=refresh:app:public.snapshot" {
 		t.Errorf("the switchover offers %s", accept)
 	}
 	first, second := m.insertUntilEnded(t, "rds_app", 0), m.insertUntilEnded(t, "pgbouncer", 1_000_000)

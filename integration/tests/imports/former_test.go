@@ -54,7 +54,8 @@ func (f formerImport) begin(t *testing.T) {
 func (f formerImport) switchAndRollBack(t *testing.T) {
 	f.changeAccessInInventory(t)
 	f.repairSettings(t)
-	f.accepted = []string{"--extra-vars=accept=owner_of_database_app"} // the inventory of 0.6.0 has another
+	// The inventory of 0.6.0 has another owner.
+	f.accepted = []string{"--extra-vars=accept=wider-right:owner+of+database+app"}
 	moved, _ := f.moveClients(t, "import-switchover.yml", f.source, f.leader(t), f.source)
 	moved.want(t, goodRecall)
 	f.moveClients(t, "import-undo.yml", f.leader(t), f.source)

@@ -137,7 +137,7 @@ func (g *generated) handOver(t *testing.T, playbook string, from, to server) {
 	if r.Code == harness.ExitRefused {
 		accept := findAccept(t, r.WantMentions(t, "a refresh gives"))
 		for view := range strings.SplitSeq(strings.TrimPrefix(accept, "--extra-vars=accept="), ",") {
-			g.accepted = append(g.accepted, `^. `+view+`\|`)
+			g.accepted = append(g.accepted, `^. `+strings.TrimPrefix(view, "refresh:app:")+`\|`)
 		}
 		r = g.run(t, playbook, consent, accept)
 	}

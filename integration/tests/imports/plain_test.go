@@ -43,7 +43,7 @@ systemd-run --unit=plain --uid=postgres -p Type=notify -p KillMode=mixed -p Kill
 	harness.Must(t, err)
 }
 
-var acceptOption = regexp.MustCompile(`-e (accept=[\w.,]+)`)
+var acceptOption = regexp.MustCompile(`-e (accept=[\w.,:+%-]*\w)`)
 
 // findAccept returns the option that a refusal offers.
 func findAccept(t *testing.T, refused harness.Result) string {

@@ -71,7 +71,7 @@ func (m migration) stallFirstCopy(t *testing.T) {
 	pid := m.source.run(t, "SELECT pid"+holder)
 	named := "the transaction of pid " + pid + " (role rdsadmin, database postgres, open for at least"
 	run := harness.Start(t.Context(), t, m.args("import.yml", m.from(), keyless, "--output=json",
-		"-e", "accept=max_prepared_transactions,public.totals")...)
+		"-e", "accept=setting:max_prepared_transactions,refresh:app:public.totals")...)
 	m.awaitFault(t, named, "pg_terminate_backend("+pid+")")
 	m.source.run(t, "BEGIN; SELECT txid_current(); PREPARE TRANSACTION 'left'; SELECT pg_terminate_backend("+pid+")")
 	m.awaitFault(t, "the prepared transaction 'left' (role rdsadmin, database app", "ROLLBACK PREPARED 'left'")

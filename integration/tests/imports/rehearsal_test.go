@@ -25,7 +25,8 @@ func (m migration) restartSourceOnce(t *testing.T) {
 const ofExtensions = `^- .*(pg_partman|partman\.)|^\+ .*setval\('topology\.topology_id_seq', 1, false`
 
 // accepted is what the fixture has that no import can carry.
-const accepted = "--extra-vars=accept=pg_authid,cast_integer_AS_boolean,topology.topology_id_seq"
+const accepted = "--extra-vars=accept=password-hashes:pg_authid,built-in:app:cast+%28integer+AS+boolean%29," +
+	"unreadable:app:topology.topology_id_seq"
 
 // choices are the arguments with which the fixture can be imported.
 func (m migration) choices(more ...string) []string {

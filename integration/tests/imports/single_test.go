@@ -37,6 +37,22 @@ func TestImportSmall(t *testing.T) {
 	m.source.wantNoLeftovers(t)
 }
 
+// copyManyTables imports enough small tables for pgrun's own copy, beside a large one for the subscription's. Rows that
+// are written between the creation of the slot and pgrun's snapshot must arrive only once.
+func (m migration) copyManyTables(t *testing.T) {
+	m.createTables(t, 60, 10)
+	m.source.run(t, "INSERT INTO bulk.t1 (filler) SELECT repeat('x', 100) FROM generate_series(1, 40000)")
+	r := m.routes()
+	r.clients = r.source // the cluster is not closed yet
+	w := startWorkload(t, r)
+	m.run(t, "import.yml", m.from(), keyless, harness.NoOutage).Want(t, 0)
+	w.finish(t, "the copy", harness.SwitchoverGap, atSource)
+	w.wantRows(t, m.source, m.leader(t))
+	m.leader(t).wantAnswer(t, `SELECT srrelid::regclass FROM pg_subscription_rel
+WHERE srsublsn IS NOT NULL AND srrelid::regclass::text ~ '^bulk'`, "bulk.t1")
+	m.leader(t).wantAnswer(t, "SELECT (SELECT count(*) FROM bulk.t1), (SELECT count(*) FROM bulk.t60)", "40010|10")
+}
+
 // moveClients runs a switchover or a rollback under writes. It returns the answers, which must not change, and the run.
 func (m migration) moveClients(
 	t *testing.T, playbook string, from, to server, followers ...server,

@@ -9,11 +9,20 @@ import (
 )
 
 func TestOnlyWhatIsNamedIsAccepted(t *testing.T) {
-	work := &task{Request: Request{Accepted: []string{"s.old", "s.Price_list"}}}
-	work.requireAccepted("accepted", facts{"s.old": "", `s."Price ""list"""`: ""}, nil)
-	work.requireAccepted("open", facts{"s.old": "", "s.older": "why", "s.a,b; rm": ""}, advice.Say("fix"))
-	want := Obstacle{What: "open: s.a,b; rm, s.older (why)", Fix: advice.Say("fix"), Accept: "s.a_b_rm,s.older"}
-	if got := work.reply.Obstacles; len(got) != 1 || !reflect.DeepEqual(got[0], want) {
+	work := &task{Request: Request{Accepted: []string{"one:app:s.old", "one:app:s.a_b"}}}
+	app, other := work.newLink("app"), work.newLink("my,app")
+	app.requireAccepted("one", "accepted", facts{"s.old": "", `s."a_b"`: ""}, nil)
+	app.requireAccepted("one", "name", facts{"s.old": "", "s.older": "why", `s."a b"`: "", "s.a,b; rm": ""},
+		advice.Say("fix"))
+	app.requireAccepted("two", "reason", facts{"s.old": ""}, nil)
+	other.requireAccepted("one", "database", facts{"s.old": ""}, nil)
+	want := []Obstacle{
+		{What: `name: s."a b", s.a,b; rm, s.older (why)`, Fix: advice.Say("fix"),
+			Accept: "one:app:s.%22a+b%22,one:app:s.a%2Cb%3B+rm,one:app:s.older"},
+		{What: "reason: s.old", Accept: "two:app:s.old"},
+		{What: "database: s.old", Accept: "one:my%2Capp:s.old"},
+	}
+	if got := work.reply.Obstacles; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v", got)
 	}
 }

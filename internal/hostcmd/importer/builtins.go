@@ -146,9 +146,10 @@ func (l *link) copyBuiltIns(ctx context.Context) error {
 		name, _, _ := strings.Cut(b.Name, " for ")
 		names[name] = ""
 	}
-	l.requireAccepted("somebody has changed or added these objects of PostgreSQL or its extensions in "+l.database+
-		", which pgrun cannot copy", names, advice.Say("make an object of an extension an ordinary one, with ALTER "+
-		"EXTENSION ... DROP "+
-		"on the source; repeat another change on the new leader after the copy"))
+	l.requireAccepted("built-in",
+		"somebody has changed or added these objects of PostgreSQL or its extensions in "+l.database+
+			", which pgrun cannot copy", names, advice.Say("make an object of an extension an ordinary one, with ALTER "+
+			"EXTENSION ... DROP "+
+			"on the source; repeat another change on the new leader after the copy"))
 	return err
 }

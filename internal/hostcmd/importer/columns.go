@@ -92,7 +92,8 @@ func (l *link) requireColumnOrder(refused []table) {
 		other, has := l.received[t.Name]
 		return has && t.Extension == "" && t.Order != other.Order && l.name == Forward
 	}))
-	l.requireAccepted("tables of "+l.database+" have their columns in another order in the new cluster, which changes "+
-		"SELECT * and an INSERT without column names", withoutDetails(subtract(reordered, listNames(refused))),
+	l.requireAccepted("column-order",
+		"tables of "+l.database+" have their columns in another order in the new cluster, which changes "+
+			"SELECT * and an INSERT without column names", withoutDetails(subtract(reordered, listNames(refused))),
 		advice.Format("run `pgrun import-undo.yml`, and import again"))
 }

@@ -81,7 +81,8 @@ func (t *task) checkExclusions(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		l.requireAccepted("the vendor's extensions of "+l.database+" have rows, which would stay behind", filled,
+		l.requireAccepted("vendor-rows",
+			"the vendor's extensions of "+l.database+" have rows, which would stay behind", filled,
 			advice.Say("export those that you need"))
 	}
 	t.refuseNamed("", "no imported database has these schemas", schemas, advice.Say("correct -e exclude_schemas"))

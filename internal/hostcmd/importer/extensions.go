@@ -91,11 +91,12 @@ func (l *link) matchExtensionTables(ctx context.Context) error {
 	}
 	l.unreplicated = kept
 	l.requireReadable(unreadable)
-	l.requireAccepted("extensions of "+l.database+" keep rows in tables that they do not have on "+l.to.name+
-		", so those rows would stay behind", missing, advice.Say("if a table was added to its extension, make it an "+
-		"ordinary one "+
-		"with ALTER EXTENSION ... DROP TABLE; otherwise bring the extension to the same version with ALTER EXTENSION "+
-		"... UPDATE"))
+	l.requireAccepted("extension-rows",
+		"extensions of "+l.database+" keep rows in tables that they do not have on "+l.to.name+
+			", so those rows would stay behind", missing, advice.Say("if a table was added to its extension, make it an "+
+			"ordinary one "+
+			"with ALTER EXTENSION ... DROP TABLE; otherwise bring the extension to the same version with ALTER EXTENSION "+
+			"... UPDATE"))
 	return nil
 }
 
@@ -122,10 +123,11 @@ func (l *link) widenConditions(ctx context.Context, sent, received table) (_ tab
 // requireReadable takes the extensions of tables and sequences, by their names.
 func (l *link) requireReadable(unreadable facts) {
 	user := quote.Identifier(l.Source.User)
-	l.requireAccepted(user+" cannot read these tables and sequences of extensions in "+l.database+", so their data "+
-		"would stay behind", unreadable, advice.Say("on the source: GRANT pg_read_all_data TO "+user+"; or grant it "+
-		"SELECT on them, "+
-		"and USAGE on their schemas"))
+	l.requireAccepted("unreadable",
+		user+" cannot read these tables and sequences of extensions in "+l.database+", so their data "+
+			"would stay behind", unreadable, advice.Say("on the source: GRANT pg_read_all_data TO "+user+"; or grant it "+
+			"SELECT on them, "+
+			"and USAGE on their schemas"))
 }
 
 func adviseOnExtension(name string) string {

@@ -151,11 +151,13 @@ func (l *link) checkFunctions(ctx context.Context) error {
 			counting[f.Name] = ""
 		}
 	}
-	l.requireAccepted("functions of "+l.database+" fail in the new cluster, or may give other results", changed,
+	l.requireAccepted("function",
+		"functions of "+l.database+" fail in the new cluster, or may give other results", changed,
 		advice.Say("change them on the source so that they work on both sides; a new keyword needs double quotes, and a "+
 			"function with a built-in's name needs another, or its schema in each call"))
-	l.requireAccepted("functions of "+l.database+" read transaction IDs or WAL locations, which start again in the new "+
-		"cluster", counting, advice.Say(adviceOnPositions))
+	l.requireAccepted("reads-xid",
+		"functions of "+l.database+" read transaction IDs or WAL locations, which start again in the new "+
+			"cluster", counting, advice.Say(adviceOnPositions))
 	return l.checkRenamedRoles(ctx, words.renamed)
 }
 
@@ -190,7 +192,8 @@ UNION ALL SELECT pg_catalog.format('policy %I.%I.%I', schemaname, tablename, pol
 FROM pg_catalog.pg_policies, pg_catalog.unnest(`+literals(renamed)+`) who
 WHERE pg_catalog.strpos(pg_catalog.concat(qual, with_check), pg_catalog.quote_literal(who)) OPERATOR(pg_catalog.>) 0
   AND pg_catalog.to_regnamespace(pg_catalog.quote_ident(schemaname)) `+isImported)
-	l.requireAccepted("objects of "+l.database+" depend on the name of a role that the new cluster renames", found,
+	l.requireAccepted("role-name",
+		"objects of "+l.database+" depend on the name of a role that the new cluster renames", found,
 		advice.Say("on the source, name such a schema in the role's search_path with ALTER ROLE ... SET search_path, and "+
 			"let such "+
 			"a policy accept both names"))

@@ -182,7 +182,8 @@ func (t *task) checkTemplates(ctx context.Context, source *session) error {
 		}
 		s.close(ctx) // a session would hold up CREATE DATABASE
 	}
-	t.requireAccepted("template databases have tables or functions, which would stay behind", used,
+	t.requireAccepted("template",
+		"template databases have tables or functions, which would stay behind", used,
 		advice.Say("to import one, run ALTER DATABASE ... IS_TEMPLATE false on the source; or choose the databases with "+
 			"-e databases"))
 	return err
@@ -229,7 +230,8 @@ func (t *task) checkServers(ctx context.Context, there server) error {
 	if limit := there.Settings["max_slot_wal_keep_size"]; limit == "" || limit == "-1" {
 		t.warn("the source has no max_slot_wal_keep_size, so a copy that stalls can fill its disk")
 	}
-	t.requireAccepted("the source has other values of settings that change what queries return",
+	t.requireAccepted("setting",
+		"the source has other values of settings that change what queries return",
 		compareSettings(there, here), advice.Format("set them in postgres.parameters"+inventory))
 	var disk syscall.Statfs_t
 	if err := syscall.Statfs(here.Settings["data_directory"], &disk); err != nil {

@@ -212,7 +212,8 @@ func (l *link) checkProperties(ctx context.Context) error {
   FROM pg_catalog.pg_database WHERE datname OPERATOR(pg_catalog.=) 'postgres'`)
 	})
 	if err == nil && normalizeLocale(there) != normalizeLocale(here) {
-		l.requireAccepted("this database keeps the new cluster's encoding and locale, so it may sort text otherwise",
+		l.requireAccepted("locale",
+			"this database keeps the new cluster's encoding and locale, so it may sort text otherwise",
 			facts{"postgres": here + ", not " + there}, advice.Say("build the new cluster with the source's encoding and "+
 				"locale"))
 	}

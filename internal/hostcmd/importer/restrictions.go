@@ -109,18 +109,22 @@ func (l *link) checkRestrictions(ctx context.Context) error {
 		"on each server, so their rows would belong to other partitions", found.Hashed.listNames(),
 		advice.Say("on the source, partition them by list, or by another column; or leave out their schemas with -e "+
 			"exclude_schemas"))
-	l.requireAccepted("replication checks these constraints"+of+" again, later, as another role and in the database's "+
-		"time zone, and stops if a row fails", found.Checks,
+	l.requireAccepted("constraint",
+		"replication checks these constraints"+of+" again, later, as another role and in the database's "+
+			"time zone, and stops if a row fails", found.Checks,
 		advice.Say("if a row can fail like that, drop the constraint on the source until the import ends"))
-	l.requireAccepted("a role has its own time zone, but replication fills these indexes"+of+" in the database's",
+	l.requireAccepted("time-zone",
+		"a role has its own time zone, but replication fills these indexes"+of+" in the database's",
 		found.Zoned, advice.Say("if the function depends on the time zone, run ALTER FUNCTION ... SET timezone on the "+
 			"source"))
-	l.requireAccepted("columns"+of+" store transaction IDs or WAL locations, which start again in the new cluster, so "+
-		"that the stored ones lie in its future", found.Positions, advice.Say(adviceOnPositions))
+	l.requireAccepted("stores-xid",
+		"columns"+of+" store transaction IDs or WAL locations, which start again in the new cluster, so "+
+			"that the stored ones lie in its future", found.Positions, advice.Say(adviceOnPositions))
 	if err := l.checkStoredOIDs(ctx, found.OIDs); err != nil {
 		return err
 	}
-	l.requireAccepted("foreign tables"+of+" need a file or a program on the source's host", found.Files,
+	l.requireAccepted("foreign-file",
+		"foreign tables"+of+" need a file or a program on the source's host", found.Files,
 		advice.Say("put those at the same path on every member of the new cluster"))
 	exposed, err := l.listTruncateHazards(ctx)
 	l.warnNamed("a partitioned or unreplicated table refers to these tables"+of+", so after their TRUNCATE the "+
@@ -143,7 +147,8 @@ func (l *link) checkStoredOIDs(ctx context.Context, columns facts) error {
 			stale[name] = ""
 		}
 	}
-	l.requireAccepted("columns of "+l.database+" store the OIDs of objects, which get others in the new cluster", stale,
+	l.requireAccepted("stores-oid",
+		"columns of "+l.database+" store the OIDs of objects, which get others in the new cluster", stale,
 		advice.Say("on the source, give them a type that is copied by name, such as regclass, regtype or regrole"))
 	return nil
 }

@@ -30,7 +30,8 @@ func (x *rightsTransfer) checkPasswordReaders(ctx context.Context) error {
 	readers, err := x.from.queryList(ctx, `SELECT rolname FROM pg_catalog.pg_roles WHERE NOT rolsuper
   AND rolname OPERATOR(pg_catalog.!~) '^pg_' AND pg_catalog.has_table_privilege(oid, 'pg_catalog.pg_authid', 'SELECT')`)
 	if len(readers) > 0 {
-		x.requireAccepted("roles could read the password hashes in the new cluster, even if the service forbids that",
+		x.requireAccepted("password-hashes",
+			"roles could read the password hashes in the new cluster, even if the service forbids that",
 			facts{"pg_authid": "readable by " + joinNames(lists.Map(readers, x.mapRoles(x.source.listRoles()).apply))},
 			advice.Say("revoke pg_read_all_data from those that must not; where the service does not allow that, do so in "+
 				"the new "+
@@ -60,7 +61,8 @@ func (c *rightsComparison) checkPasswords(plan rightsPlan) {
 		lockedOut, advice.Format("add each to postgres.roles with its password, and run `pgrun site.yml`; or create it "+
 			"with its "+
 			"password on the new leader"))
-	c.requireAccepted("passwords have changed on the source during the import, and the new cluster keeps its own",
+	c.requireAccepted("password",
+		"passwords have changed on the source during the import, and the new cluster keeps its own",
 		withoutDetails(changed), advice.Format("make sure that postgres.roles has the new ones, and run `pgrun site.yml`"))
 }
 
@@ -103,7 +105,8 @@ func (c *rightsComparison) announceDifferences(plan rightsPlan) {
 }
 
 func (c *rightsComparison) refuseWidening(widened facts) {
-	c.requireAccepted("the inventory gives rights that the source does not, so `pgrun site.yml` would widen them", widened,
+	c.requireAccepted("wider-right",
+		"the inventory gives rights that the source does not, so `pgrun site.yml` would widen them", widened,
 		advice.Say("change postgres.roles, postgres.databases or postgres.tablespaces to match the source"))
 }
 

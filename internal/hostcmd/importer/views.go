@@ -101,14 +101,18 @@ func (l *link) refreshViews(ctx context.Context) error {
 	}
 	what := "a refresh gives these materialized views of " + l.database + " other rows than they have on " + l.from.name
 	if l.IsHandover {
-		l.requireAccepted(what, changed, advice.Say("to keep the rows of one, copy them into a table on "+l.from.name))
+		l.requireAccepted(riskOfRefresh, what, changed,
+			advice.Say("to keep the rows of one, copy them into a table on "+l.from.name))
 	} else {
 		l.warnNamed(what+", so the switchover will need -e accept", filter(changed.listNames(), func(name string) bool {
-			return !l.isAccepted(name)
+			return !l.isAccepted(riskOfRefresh, name)
 		}))
 	}
 	return nil
 }
+
+// riskOfRefresh is that of a materialized view whose rows change by a refresh.
+const riskOfRefresh risk = "refresh"
 
 // refreshView reports whether rows would be lost. A rollback leaves the source's view as it is, unless a client has
 // refreshed it in the new cluster; it then commits only the same rows, or those that the operator has accepted.
@@ -137,7 +141,7 @@ func (l *link) refreshView(ctx context.Context, v materializedView, refreshed st
 		return sent != now, l.to.exec(ctx, factRefreshed.formatStore(facts{normalizeNames(v.Name): now}), "COMMIT")
 	}
 	// Without a record, the source may have a snapshot that the new cluster has never had.
-	if isChanged = sent != now || refreshed == ""; isChanged && !l.isAccepted(v.Name) {
+	if isChanged = sent != now || refreshed == ""; isChanged && !l.isAccepted(riskOfRefresh, v.Name) {
 		return true, l.to.exec(ctx, "ROLLBACK")
 	}
 	return isChanged, l.to.exec(ctx, "COMMIT")
@@ -146,7 +150,9 @@ func (l *link) refreshView(ctx context.Context, v materializedView, refreshed st
 // announceViews puts the materialized views into a plan.
 func (l *link) announceViews(ctx context.Context) error {
 	views, err := queryRows[materializedView](ctx, l.from, selectViews)
-	views = slices.DeleteFunc(views, func(v materializedView) bool { return !v.IsPopulated || l.isAccepted(v.Name) })
+	views = slices.DeleteFunc(views, func(v materializedView) bool {
+		return !v.IsPopulated || l.isAccepted(riskOfRefresh, v.Name)
+	})
 	l.noteNamed("these materialized views are refreshed; any whose rows change by that needs -e accept",
 		lists.Map(views, func(v materializedView) string { return normalizeNames(v.Name) }))
 	return err
