@@ -80,7 +80,9 @@ func (s *session) watchPacketLoss(ctx context.Context) (report func()) {
 		var group sync.WaitGroup
 		for i, p := range s.peers {
 			isSuspect := hasLoss || slices.Contains(failed, p.Name)
-			if isSuspect && p.Address != self.Address && !slices.Contains(runner.Names(s.silent), p.Name) {
+			isCut := slices.Contains(runner.Names(s.silent), p.Name) ||
+				s.survey.isDropping(netip.AddrPortFrom(p.Address.Unmap(), uint16(portOf(p))))
+			if isSuspect && p.Address != self.Address && !isCut {
 				group.Go(func() { findings[i] = measureLoss(ctx, host, self, p, portOf(p)) })
 			}
 		}

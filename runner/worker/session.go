@@ -58,6 +58,7 @@ type session struct {
 	parked     wire.Parked
 	failed     []string      // failed hosts, from the last request
 	silent     []runner.Peer // during a status: those of them that this host cannot reach either
+	survey     *portSurvey   // during a status
 	worked     bool          // the controller has asked for work
 	unfinished bool          // work on this host was left unfinished
 	refused    bool          // work was refused here

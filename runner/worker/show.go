@@ -58,8 +58,10 @@ func (s *session) reportStatuses(ctx context.Context, r wire.Request) *runner.Fa
 		s.peers = listRemaining(s.peers, r.Removed, r.Stays)
 	}
 	s.statusChecks = map[actionName]*statusCheck{}
-	defer func() { s.statusChecks, s.silent = nil, nil }()
+	defer func() { s.statusChecks, s.silent, s.survey = nil, nil, nil }()
 	if hasStatus(r.Show) {
+		s.survey = newPortSurvey(ctx, s.worker.Host, s.findPeer(s.setup.Host), s.peers)
+		defer s.survey.close()
 		defer s.watchPacketLoss(ctx)()
 	}
 	if s.setup.Shows { // a status judges by what the services report, so a failed login alone does not count

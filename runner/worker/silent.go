@@ -73,10 +73,14 @@ func (s *session) reportSilentPeers(shown []wire.Action) {
 
 // reader returns the roles' access to the machine.
 func (s *session) reader() modules.Reader {
-	if len(s.silent) == 0 {
-		return s.engine.Reader()
+	r := s.engine.Reader()
+	if s.survey != nil {
+		r = surveyedReader{r, s.survey}
 	}
-	return impatientReader{s.engine.Reader(), s.silent}
+	if len(s.silent) > 0 {
+		r = impatientReader{r, s.silent}
+	}
+	return r
 }
 
 // impatientReader fails at once for requests to silent hosts. Each role would otherwise wait for its own timeouts.
