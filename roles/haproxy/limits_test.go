@@ -57,11 +57,12 @@ func TestStatusOfASilentBalancer(t *testing.T) {
 		file, content string
 		backlog       int
 		want          fault.Code
+		within        time.Duration
 	}{
-		"suspended":           {"stat", "9 (haproxy) T 7", 0, fault.ServiceHangs},
-		"hung":                {"wchan", "futex_wait", 1, fault.ServiceHangs},
-		"global limit":        {"wchan", "do_epoll_wait", 1, fault.BalancerClientLimit},
-		"only the statistics": {"wchan", "do_epoll_wait", 0, fault.StateUnknown},
+		"suspended":           {"stat", "9 (haproxy) T 7", 0, fault.ServiceHangs, 0},
+		"hung":                {"wchan", "futex_wait", 1, fault.ServiceHangs, 11 * time.Second},
+		"global limit":        {"wchan", "do_epoll_wait", 1, fault.BalancerClientLimit, 2 * time.Second},
+		"only the statistics": {"wchan", "do_epoll_wait", 0, fault.StateUnknown, 11 * time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c, b := newCluster("", "", "", ""), newBalancer()
@@ -69,8 +70,10 @@ func TestStatusOfASilentBalancer(t *testing.T) {
 			b.SetUnit(modules.Unit{Name: "haproxy.service", ActiveState: "active", InvocationID: "1", MainPID: 7})
 			b.Put("/proc/7/task/7/children", "8 9 ")
 			b.Put("/proc/9/"+x.file, x.content)
+			silence := time.Second // outlasts the first probe, and then the second
 			b.Handle("GET", "http"+statisticsPage, func(modules.Request) (*modules.Response, error) {
-				time.Sleep(9 * time.Second) // outlasts the probe
+				time.Sleep(silence)
+				silence = 9 * time.Second
 				return nil, context.DeadlineExceeded
 			})
 			var sockets strings.Builder
@@ -81,7 +84,7 @@ func TestStatusOfASilentBalancer(t *testing.T) {
 			b.Say(sockets.String(), "head", "-c")
 			status, began := c.Action(t, "lb1", "haproxy", "status"), time.Now()
 			found := runner.AllFindings(status.Show(t.Context(), c.Observer(t, "lb1", "haproxy", b)))
-			if len(found) != 1 || found[0].Code != x.want || time.Since(began) > 10*time.Second {
+			if len(found) != 1 || found[0].Code != x.want || time.Since(began) > x.within {
 				t.Errorf("%s, after %s: %+v", name, time.Since(began), found)
 			}
 		})

@@ -40,18 +40,16 @@ func (r *Role) findStall(ctx context.Context, o *runner.Observer) []runner.Findi
 			_, err := r.fetchStats(ctx, o.Reader, "/;csv")
 			return err
 		},
-		ExplainSilence: func(ctx context.Context, hang runner.Finding, isIdle bool) runner.Finding {
-			switch {
-			case !r.isEveryPortStuck(ctx, o):
-				f := runner.Finding{Code: fault.StateUnknown, Layer: runner.LayerClients, Kind: runner.FaultUnknown}
-				return f.Cure("HAProxy's statistics page does not respond", advice.Say(
-					fmt.Sprintf("look for a firewall rule or for idle connections on port %d", r.StatisticsPort))).
-					Explain("HAProxy's state is unknown.")
-			case isIdle:
-				return describeGlobalLimit(ctx, o, "HAProxy is idle and accepts no new client on any port").
-					Explain("HAProxy behaves like this at its global connection limit.")
-			}
-			return hang
+		IsStuck: func(ctx context.Context) bool { return r.isEveryPortStuck(ctx, o) },
+		AtLimit: func() runner.Finding {
+			return describeGlobalLimit(ctx, o, "HAProxy is idle and accepts no new client on any port").
+				Explain("HAProxy behaves like this at its global connection limit.")
+		},
+		Unseen: func() runner.Finding {
+			f := runner.Finding{Code: fault.StateUnknown, Layer: runner.LayerClients, Kind: runner.FaultUnknown}
+			return f.Cure("HAProxy's statistics page does not respond", advice.Say(
+				fmt.Sprintf("look for a firewall rule or for idle connections on port %d", r.StatisticsPort))).
+				Explain("HAProxy's state is unknown.")
 		},
 	}.Find(ctx, o)
 }

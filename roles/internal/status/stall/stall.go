@@ -21,6 +21,8 @@ import (
 const (
 	// timeout is how long a proxy may take for a request that needs no server.
 	timeout = 8 * time.Second
+	// quickTimeout is how long to wait before the kernel is asked whether the proxy accepts clients at all.
+	quickTimeout = 700 * time.Millisecond
 	// loadedAttempts is how many requests must time out on an overloaded machine.
 	loadedAttempts = 3
 	// filesPerClient counts the client's connection and the one to its server.
@@ -36,9 +38,10 @@ type Proxy struct {
 	Serves runner.Ability
 	// Probe sends it a request that needs no server.
 	Probe func(context.Context) error
-	// ExplainSilence may replace the fault of a proxy that does not respond for no visible cause. isIdle is set if it
-	// waits for events.
-	ExplainSilence func(ctx context.Context, hang runner.Finding, isIdle bool) runner.Finding
+	// IsStuck, if set, reports whether connections wait unaccepted at all clients' ports. A proxy that sleeps meanwhile
+	// is not short of CPU, so no longer wait is needed: its fault is AtLimit. If the clients' ports work, it is Unseen.
+	IsStuck         func(context.Context) bool
+	AtLimit, Unseen func() runner.Finding
 }
 
 // Find returns the fault of a proxy that accepts no connections. It leaves other errors to the role's status.
@@ -49,17 +52,26 @@ func (p Proxy) Find(ctx context.Context, o *runner.Observer) []runner.Finding {
 	if pid == 0 {
 		return nil
 	}
-	for attempts := 0; ; attempts++ {
+	if causes := p.findCauses(ctx, o, pid); len(causes) > 0 {
+		return causes
+	}
+	if p.IsStuck != nil {
+		if !p.isSilent(ctx, quickTimeout) {
+			return nil
+		}
+		if p.IsStuck(ctx) && isAsleep(ctx, o, pid) {
+			return []runner.Finding{p.AtLimit()}
+		}
+	}
+	for attempts := 1; p.isSilent(ctx, timeout); attempts++ {
 		if causes := p.findCauses(ctx, o, pid); len(causes) > 0 {
 			return causes
 		}
-		if attempts == loadedAttempts || attempts > 0 && !isOverloaded(ctx, o) {
-			return []runner.Finding{p.describeHang(ctx, o, pid, time.Duration(attempts)*timeout)}
-		}
-		if !p.isSilent(ctx) {
-			return nil
+		if attempts == loadedAttempts || !isOverloaded(ctx, o) {
+			return []runner.Finding{p.describeSilence(ctx, o, pid, time.Duration(attempts)*timeout)}
 		}
 	}
+	return nil
 }
 
 // findProcess returns the process that accepts clients, or 0 if the unit is not active.
@@ -80,8 +92,8 @@ func (p Proxy) findProcess(ctx context.Context, r modules.Reader) int {
 	return pid
 }
 
-func (p Proxy) isSilent(ctx context.Context) bool {
-	asking, cancel := context.WithTimeout(ctx, timeout)
+func (p Proxy) isSilent(ctx context.Context, within time.Duration) bool {
+	asking, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	if err := p.Probe(asking); err == nil {
 		return false
@@ -135,17 +147,25 @@ func countFilesBelow(ctx context.Context, r modules.Reader, pid, limit int) (cou
 	return count
 }
 
-func (p Proxy) describeHang(ctx context.Context, o *runner.Observer, pid int, waited time.Duration) runner.Finding {
+func (p Proxy) describeSilence(ctx context.Context, o *runner.Observer, pid int, waited time.Duration) runner.Finding {
+	switch {
+	case p.IsStuck == nil:
+	case !p.IsStuck(ctx):
+		return p.Unseen()
+	case isAsleep(ctx, o, pid):
+		return p.AtLimit()
+	}
 	what := fmt.Sprintf("%s runs, but has not answered a new connection in %.0f s", p.Title, waited.Seconds())
 	// A restart would wait 90 s for a process that handles no signals.
-	f := p.newFinding().Cure(what,
+	return p.newFinding().Cure(what,
 		advice.Say("if this lasts, ").RunOn(o.Host.Name, "sudo systemctl kill --signal=KILL "+p.Unit).
 			Say(", which ends its clients' connections; systemd then starts "+p.Title+" again")).
 		Explain("%s", journald.Quote(ctx, o, p.Unit, time.Now().Add(-time.Minute)))
-	if p.ExplainSilence == nil {
-		return f
-	}
-	return p.ExplainSilence(ctx, f, strings.Contains(readProc(ctx, o, pid, "wchan"), "poll"))
+}
+
+// isAsleep reports whether a process waits for events.
+func isAsleep(ctx context.Context, r modules.Reader, pid int) bool {
+	return strings.Contains(readProc(ctx, r, pid, "wchan"), "poll")
 }
 
 // isOverloaded reports whether more than two processes want each processor.
