@@ -64,14 +64,23 @@ seq 20100 | xargs touch 2>&1 | grep -c 'No space left'`, dataDisk, crowdedDir))
 		act:       func(s *scene) { s.shell(s.replica, "rm -rf "+crowdedDir+"; mount -o remount,nr_inodes=1m "+dataDisk) },
 	},
 	{
-		name: "patroni_frozen",
-		code: "second-primary", facts: []string{"LEADER", "Patroni runs, but hangs"}, failsRun: true,
+		name: "patroni_frozen", // the watch stops its server after the failover
+		code: "service-hangs", facts: []string{"LEADER", "Patroni runs, but does not respond"}, failsRun: true,
 		inject: func(s *scene) {
-			s.shell(s.leader, "systemctl kill --kill-who=main --signal=STOP patroni")
-			s.awaitFailover()
-			s.awaitShell(s.replica, "patronictl -c "+patroniConfig+" list | grep 'Quorum Standby.*streaming'")
+			s.freezePatroni()
+			s.awaitShell(s.leader, "! as_postgres $bin/pg_ctl status -D $data")
 		},
 		undo: func(s *scene) { s.shell(s.leader, "systemctl restart patroni") },
+	},
+	{
+		name: "patroni_and_watch_frozen",
+		code: "second-primary", facts: []string{"LEADER", "Patroni runs, but hangs"}, failsRun: true,
+		inject: func(s *scene) {
+			s.shell(s.leader, "systemctl kill --signal=STOP pgrun-watch")
+			s.freezePatroni()
+		},
+		actAdvice: "stop its clients", act: func(s *scene) { s.shell(s.leader, "systemctl kill --signal=KILL pgrun-watch") },
+		undo: func(s *scene) { s.shell(s.leader, "systemctl restart patroni pgrun-watch") },
 	},
 	{
 		name: "repository_server_frozen",
@@ -145,4 +154,11 @@ sql 'SELECT pg_reload_conf()'; `+editConfig+"slots.forgotten.type=physical")
 	s.AwaitArchived(s.t, s.switchWAL())
 	harness.SQL(s.t, s.leader, "CHECKPOINT")
 	s.shrinkDisk(s.leader, walDisk, 200)
+}
+
+// freezePatroni returns once another member is the leader, and has a synchronous replica.
+func (s *scene) freezePatroni() {
+	s.shell(s.leader, "systemctl kill --kill-who=main --signal=STOP patroni")
+	s.awaitFailover()
+	s.awaitShell(s.replica, "patronictl -c "+patroniConfig+" list | grep 'Quorum Standby.*streaming'")
 }
