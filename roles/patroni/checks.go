@@ -51,7 +51,7 @@ func (r *run) runChecks(ctx context.Context, t *runner.Target) error {
 		return nil
 	}
 	own := readInstalled(ctx, t)
-	return seam.InOrder(refuseHungPrimary, inParallel(
+	return seam.InOrder(r.refuseHungPatroni, inParallel(
 		r.asFollower().Refuse,
 		refuseOtherMajor,
 		refuseUnmetTLS,

@@ -24,6 +24,12 @@ func TestMembersThatContradictTheInventory(t *testing.T) {
 		}
 	}
 	runs := func(m *machine) { m.SetUnit(modules.Unit{Name: "patroni.service", ActiveState: "active"}) }
+	silence := func(m *machine) {
+		runs(m)
+		m.Handle("GET", "http://10.0.0.11:8008/*", func(modules.Request) (*modules.Response, error) {
+			return nil, &neterr.NoAnswerError{}
+		})
+	}
 	for name, c := range map[string]struct {
 		arrange func(*store, *machine)
 		given   string
@@ -33,6 +39,9 @@ func TestMembersThatContradictTheInventory(t *testing.T) {
 		"first deployment":      {arrange: func(*store, *machine) {}},
 		"as the inventory says": {arrange: func(s *store, _ *machine) { registered(s, "db1", "db2", "db3") }},
 		"one is away":           {arrange: func(s *store, _ *machine) { registered(s, "db1", "db3") }},
+		"a slow Patroni":        {arrange: func(s *store, m *machine) { registered(s, "db1", "db2"); silence(m) }},
+		"a hung Patroni": {arrange: func(s *store, m *machine) { registered(s, "db2"); silence(m) },
+			want: "sudo systemctl restart patroni"},
 		"an extra member": {arrange: func(s *store, _ *machine) { registered(s, "db1", "db2", "db3", "db4") },
 			want: "db4 is a member of the cluster, but the inventory does not have it"},
 		"a key that no lease ends": {arrange: func(s *store, _ *machine) { s.put(membersKey+"db4", "", "") }, want: "`pgrun remove-node.yml -e host=db4`"},

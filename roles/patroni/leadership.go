@@ -56,8 +56,8 @@ func findUnmanagedPrimary(ctx context.Context, o *runner.Observer) []runner.Find
 	return []runner.Finding{f}
 }
 
-// refuseHungPrimary ends a run that cannot repair a second primary, before each of its requests waits for a timeout.
-func refuseHungPrimary(ctx context.Context, t *runner.Target) error {
+// refuseHungPatroni ends a run that cannot repair this host, before each of its requests waits for a timeout.
+func (r *Role) refuseHungPatroni(ctx context.Context, t *runner.Target) error {
 	if _, err := rest.Of(t.Host).Node(ctx, t); !neterr.HostGone(err) {
 		return nil
 	}
@@ -66,7 +66,24 @@ func refuseHungPrimary(ctx context.Context, t *runner.Target) error {
 			return f.Refuse()
 		}
 	}
-	return nil
+	if !r.hasLostItsKey(ctx, t.Observer) {
+		return nil
+	}
+	return runner.Refusing("Patroni on %s runs, but does not respond", t.Host.Name).
+		Because("its key in etcd has expired too, so the process hangs").
+		Next("%s", advice.RunOn(t.Host.Name, "sudo systemctl restart patroni"))
+}
+
+// hasLostItsKey reports whether a Patroni that has had time to start lacks its key in an etcd that responds. One that
+// is only slow, or whose port is blocked, renews the key.
+func (r *Role) hasLostItsKey(ctx context.Context, o *runner.Observer) bool {
+	ttl := time.Duration(r.resolveTiming().TTL) * time.Second
+	if unit, _ := o.Unit(ctx, conf.Unit); unit == nil || !unit.Running() || time.Since(unit.Started) < ttl {
+		return false
+	}
+	keys, err := r.asMember().Keys(ctx, o.Get, o.View)
+	_, hasKey := keys[o.Host.Name]
+	return err == nil && !hasKey
 }
 
 // isPatroniHung reports whether this host's Patroni has opened its port, and does not answer. One that is down, or
