@@ -20,9 +20,9 @@ func TestFailoverChaosOfTwo(t *testing.T)   { runChaos(t, "trixie", 2) }
 func TestFailoverChaosOfThree(t *testing.T) { runChaos(t, "trixie", 3) }
 func TestFailoverChaosOfFive(t *testing.T)  { runChaos(t, "trixie", 5) }
 
+// Two and three members cover both synchronous modes, which is what differs between versions of Patroni.
 func TestFailoverChaosOfTwoNewest(t *testing.T)   { runChaos(t, "forky", 2) }
 func TestFailoverChaosOfThreeNewest(t *testing.T) { runChaos(t, "forky", 3) }
-func TestFailoverChaosOfFiveNewest(t *testing.T)  { runChaos(t, "forky", 5) }
 
 // fault returns what ends it.
 type fault struct {

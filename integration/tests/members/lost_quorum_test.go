@@ -19,16 +19,18 @@ import (
 // TestLostQuorum loses most hosts of one cluster in several ways, and follows the printed advice while a client writes.
 func TestLostQuorum(t *testing.T) {
 	t.Parallel()
-	checkLostQuorum(t, "trixie")
+	q := loseAndRegainHosts(t, "trixie")
+	q.renameHost(t)
+	q.loseLeaderAndEtcdData(t)
 }
 
-// TestLostQuorumOnDebian12 has etcd 3.4, as Ubuntu 24.04 does.
+// TestLostQuorumOnDebian12 has etcd 3.4, as Ubuntu 24.04 does. It runs what depends on force-new-cluster's details.
 func TestLostQuorumOnDebian12(t *testing.T) {
 	t.Parallel()
-	checkLostQuorum(t, "bookworm")
+	loseAndRegainHosts(t, "bookworm")
 }
 
-func checkLostQuorum(t *testing.T, release string) {
+func loseAndRegainHosts(t *testing.T, release string) *quorumLab {
 	q := &quorumLab{Cluster: harness.StartLab(t, lab.Config{Name: "quorum-" + release, Release: release, Ready: true,
 		Hosts: []string{"db1", "db2", "db3", "db4", "db5", "vote1", "vote2", "lb1"}})}
 	harness.Must(t, q.Describe(t.Context(), harness.Binary(t), quorumInventory("db1 db2 db3 vote1 vote2", "db1 db2 db3")))
@@ -36,8 +38,7 @@ func checkLostQuorum(t *testing.T, release string) {
 	q.loseLeaderAndSyncReplica(t)
 	q.loseAllButTheLeader(t)
 	q.bringBackLostHosts(t)
-	q.renameHost(t)
-	q.loseLeaderAndEtcdData(t)
+	return q
 }
 
 type quorumLab struct {

@@ -143,29 +143,35 @@ func checkMoved(t *testing.T, c *harness.Cluster) {
 
 func TestMoveToTLSKilled(t *testing.T) {
 	t.Parallel()
-	moveWithKills(t, lab.Config{Name: "tls-killed", Ready: true})
-}
-
-func TestMoveToTLSKilledOnDebian12(t *testing.T) {
-	t.Parallel()
-	moveWithKills(t, lab.Config{Name: "tls-killed12", Release: "bookworm"})
-}
-
-// moveWithKills kills the run after each kind of step. Where the members then differ, the leader's host is lost too.
-func moveWithKills(t *testing.T, config lab.Config) {
-	c := startPlainLab(t, config, "")
-	c.Site(t).Want(t, 0)
-	c.RewriteInventory(t, declinedTLS, wholeTLS)
-	w := c.StartWriting(t, "killed")
-	for _, point := range []struct {
-		step     string
-		failover bool
-	}{
+	moveWithKills(t, lab.Config{Name: "tls-killed", Ready: true}, []killPoint{
 		{"moving-to-tls ends", false}, {"etcd.yml ends", false}, {"config.yml ends", true}, {"haproxy.cfg ends", false},
 		{"restart of etcd.service ends", true}, {"restart Patroni, without PostgreSQL ends", true},
 		{"peer URLs of etcd member", true}, {"etcd requires TLS, etcd: file /etc/etcd/etcd.yml ends", false},
 		{"etcd requires TLS, etcd: restart of etcd.service ends", true}, {"only TLS, every host: ", true},
-	} {
+	})
+}
+
+// TestMoveToTLSKilledOnDebian12 has the states in which the older etcd or Patroni runs both with and without TLS.
+func TestMoveToTLSKilledOnDebian12(t *testing.T) {
+	t.Parallel()
+	moveWithKills(t, lab.Config{Name: "tls-killed12", Release: "bookworm"}, []killPoint{
+		{"restart of etcd.service ends", true}, {"restart Patroni, without PostgreSQL ends", true},
+		{"peer URLs of etcd member", true},
+	})
+}
+
+// killPoint is a step after which a run is killed. Where the members then differ, the leader's host is lost too.
+type killPoint struct {
+	step     string
+	failover bool
+}
+
+func moveWithKills(t *testing.T, config lab.Config, points []killPoint) {
+	c := startPlainLab(t, config, "")
+	c.Site(t).Want(t, 0)
+	c.RewriteInventory(t, declinedTLS, wholeTLS)
+	w := c.StartWriting(t, "killed")
+	for _, point := range points {
 		killer := harness.Killer{Hit: map[string]bool{}, Only: point.step}
 		r, at := killer.Run(t, true, "site.yml", "-i", c.Inventory())
 		if at == "" {
