@@ -76,11 +76,10 @@ seq 20100 | xargs touch 2>&1 | grep -c 'No space left'`, dataDisk, crowdedDir))
 		name: "patroni_and_watch_frozen",
 		code: "second-primary", facts: []string{"LEADER", "Patroni runs, but hangs"}, failsRun: true,
 		inject: func(s *scene) {
-			s.shell(s.leader, "systemctl kill --signal=STOP pgrun-watch")
+			s.freezeWatch()
 			s.freezePatroni()
 		},
-		actAdvice: "stop its clients", act: func(s *scene) { s.shell(s.leader, "systemctl kill --signal=KILL pgrun-watch") },
-		undo: func(s *scene) { s.shell(s.leader, "systemctl restart patroni pgrun-watch") },
+		undo: func(s *scene) { s.shell(s.leader, "systemctl restart patroni") },
 	},
 	{
 		name: "repository_server_frozen",

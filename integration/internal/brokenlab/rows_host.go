@@ -3,6 +3,7 @@
 package brokenlab
 
 import (
+	"context"
 	"time"
 
 	"github.com/pgrun/pgrun/integration/internal/harness"
@@ -48,6 +49,7 @@ var hostRows = []Row{
 		name:  "second_primary",
 		facts: []string{"LEADER", "primary", "discard|lost"}, failsRun: true,
 		inject: func(s *scene) {
+			s.freezeWatch()
 			s.shell(s.leader, "systemctl stop patroni")
 			s.awaitFailover()
 			s.awaitShell(s.replica, "patronictl -c "+patroniConfig+" list | grep 'Quorum Standby.*streaming'")
@@ -55,6 +57,16 @@ var hostRows = []Row{
 		},
 		undo: func(s *scene) { s.shell(s.leader, "systemctl start patroni") },
 	},
+}
+
+// freezeWatch keeps the leader's watch from stopping a second primary, until the row ends.
+func (s *scene) freezeWatch() {
+	t, h := s.t, s.leader
+	s.shell(h, "systemctl kill --signal=STOP pgrun-watch")
+	t.Cleanup(func() {
+		_, err := h.Exec(context.WithoutCancel(t.Context()), "systemctl", "kill", "--signal=CONT", "pgrun-watch")
+		harness.Must(t, err)
+	})
 }
 
 // powerOff makes a host silent. Killing it would lose its disks, which are in memory.
