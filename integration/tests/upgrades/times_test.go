@@ -61,7 +61,8 @@ func (l timedLab) build(t *testing.T) {
 		databases += fmt.Sprintf("            - {name: tenant%d, owner: owner%[1]d, "+
 			"grants: [{to: readers, tables: [select]}]}\n", n)
 	}
-	l.RewriteInventory(t, "          roles:\n", roles, "          databases:\n", databases)
+	l.RewriteInventory(t, "          roles:\n", roles, "          databases:\n", databases,
+		"max_connections: 200", "max_connections: 600") // each process of a pooler needs one for each database
 	l.SetVersion(t, l.From)
 	l.time(t, "site.yml")
 	var script strings.Builder
