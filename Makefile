@@ -2,7 +2,7 @@
 #    | bench | lint | vuln | generate | picture
 
 GO      ?= go
-VULN    := golang.org/x/vuln/cmd/govulncheck@v1.1.4
+VULN    := golang.org/x/vuln/cmd/govulncheck@v1.11.0
 ARCHES  ?= amd64 arm64
 # No path of this machine is in a binary, and the commit is: who builds the same
 # commit with the same Go gets the same bytes.
@@ -12,7 +12,7 @@ SOURCES := go.mod go.sum $(shell find *.go advice command config internal invent
 LAB     := bin/lab
 
 # The tools of the gate are built here, so that it never depends on what the machine has.
-LINTER_VERSION    := 2.15.0
+LINTER_VERSION    := 2.16.0
 GOTESTSUM_VERSION := 1.13.0
 LINTER            := bin/tools/$(LINTER_VERSION)/golangci-lint
 export GOTESTSUM  := bin/tools/$(GOTESTSUM_VERSION)/gotestsum
@@ -40,7 +40,7 @@ bin/pgrun: $(SOURCES)
 # Beside the binaries: .deb packages, archives for macOS, licences, a bill of materials, SHA256SUMS.
 MAC_ARCHES ?= $(ARCHES)
 DIST       := dist
-NFPM       := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
+NFPM       := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2
 release:
 	rm -rf "$(DIST)"
 	for platform in $(ARCHES:%=linux-%) $(MAC_ARCHES:%=darwin-%); do \

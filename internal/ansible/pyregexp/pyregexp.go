@@ -9,7 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/dlclark/regexp2"
+	"github.com/dlclark/regexp2/v2"
 )
 
 // The time that a search may take, since a pattern can backtrack for ever.
@@ -42,13 +42,15 @@ func Compile(pattern string, flags Flags) (*Regexp, error) {
 	t := translator{Flags: flags, names: []string{""}}
 	translated := t.translatePattern(string(decodeText(pattern, flags.Bytes).runes))
 	re := &Regexp{Flags: t.Flags, Source: pattern, Names: t.names}
+	// The default would end a repeated group after some thousand rounds. The deadline bounds a search instead.
+	anyDepth := regexp2.OptionMaxBacktrackingStackSize(-1)
 	var err error
-	if re.anywhere, err = regexp2.Compile(translated, t.options()); err != nil {
+	if re.anywhere, err = regexp2.Compile(translated, t.options(), anyDepth); err != nil {
 		why, _, _ := strings.Cut(strings.TrimPrefix(err.Error(), "error parsing regexp: "), " in `")
 		return nil, fmt.Errorf("pgrun cannot parse the regular expression %q: %s", pattern,
 			strings.Replace(why, "not enough )'s", "missing closing )", 1))
 	}
-	re.nonEmpty, err = regexp2.Compile(`\G(?:`+translated+`)(?!\G)`, t.options())
+	re.nonEmpty, err = regexp2.Compile(`\G(?:`+translated+`)(?!\G)`, t.options(), anyDepth)
 	return re, err
 }
 
@@ -100,7 +102,7 @@ func (m *Match) Span(group int) (from, to int) {
 	if g == nil || len(g.Captures) == 0 {
 		return -1, -1
 	}
-	return m.subject.byteOffset(g.Index), m.subject.byteOffset(g.Index + g.Length)
+	return m.subject.byteOffset(g.RuneIndex), m.subject.byteOffset(g.RuneIndex + g.RuneLength)
 }
 
 // Group returns the text of a group, or "" if the group took no part.
@@ -148,10 +150,10 @@ func (re *Regexp) FindAll(text string) iter.Seq2[*Match, error] {
 				at, engine = at+1, re.anywhere
 			case found == nil, !yield(&Match{s, found}, nil):
 				return
-			case found.Length == 0: // Python tries a longer match at the same place
-				at, engine = found.Index, re.nonEmpty
+			case found.RuneLength == 0: // Python tries a longer match at the same place
+				at, engine = found.RuneIndex, re.nonEmpty
 			default:
-				at, engine = found.Index+found.Length, re.anywhere
+				at, engine = found.RuneIndex+found.RuneLength, re.anywhere
 			}
 		}
 	}

@@ -98,3 +98,13 @@ func TestGlobAsPython(t *testing.T) {
 		}
 	}
 }
+
+func TestARepeatedGroupSpansALongText(t *testing.T) {
+	re, err := Compile(`BEGIN(.|\n)*END`, Flags{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if matches, err := re.Matches("BEGIN" + strings.Repeat("a line\n", 20_000) + "END"); !matches {
+		t.Errorf("no match: %v", err)
+	}
+}

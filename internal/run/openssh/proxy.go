@@ -70,8 +70,8 @@ func parseJumps(value string) ([]hop, error) {
 func parseHop(text string) (hop, error) {
 	rest := strings.TrimSuffix(strings.TrimPrefix(text, "ssh://"), "/")
 	var h hop
-	if at := strings.LastIndexByte(rest, '@'); at >= 0 {
-		h.with.user, rest = rest[:at], rest[at+1:]
+	if user, address, hasUser := strings.CutLast(rest, "@"); hasUser {
+		h.with.user, rest = user, address
 	}
 	host, port := splitPort(rest)
 	if host == "" || strings.ContainsAny(host, " \t/@") {

@@ -257,10 +257,10 @@ func Settings(
 	for name, value := range own.PostgreSQL.Parameters {
 		wanted[strings.ToLower(name)] = value
 	}
-	if i := strings.LastIndexByte(own.PostgreSQL.Listen, ':'); i >= 0 {
+	if addresses, port, hasPort := strings.CutLast(own.PostgreSQL.Listen, ":"); hasPort {
 		// Patroni strips the brackets from IPv6 addresses.
-		wanted["listen_addresses"] = strings.NewReplacer("[", "", "]", "").Replace(own.PostgreSQL.Listen[:i])
-		wanted["port"] = own.PostgreSQL.Listen[i+1:]
+		wanted["listen_addresses"] = strings.NewReplacer("[", "", "]", "").Replace(addresses)
+		wanted["port"] = port
 	}
 	return shared, wanted, nil
 }

@@ -94,12 +94,12 @@ func parseRefusal(line string) (m hostlog.Message) {
 	}
 	client, reason, _ := strings.Cut(line, " pooler error: ")
 	_, client, _ = strings.Cut(client, ": ")
-	at := strings.LastIndexByte(client, '@')
-	if at < 0 {
+	login, address, hasAddress := strings.CutLast(client, "@")
+	if !hasAddress {
 		return m
 	}
-	database, role, _ := strings.Cut(client[:at], "/")
-	address := strings.TrimSuffix(strings.TrimRight(client[at+1:], "0123456789"), ":")
+	database, role, _ := strings.Cut(login, "/")
+	address = strings.TrimSuffix(strings.TrimRight(address, "0123456789"), ":")
 	return hostlog.Message{
 		Text: reason, Client: address, User: strings.TrimPrefix(role, "(nouser)"),
 		Database: strings.TrimPrefix(database, "(nodb)"),
