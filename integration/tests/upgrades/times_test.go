@@ -5,6 +5,7 @@ package upgrades
 import (
 	"cmp"
 	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -104,7 +105,10 @@ func (l timedLab) timeRepairs(t *testing.T) {
 	harness.WriteFile(t, filepath.Join(l.Dir, "next.yml"),
 		"pki: {next_certificate: !file next.crt, next_key: !file secrets/next.key}\n")
 	l.time(t, "rotate-ca.yml -e @"+filepath.Join(l.Dir, "next.yml"))
-	l.time(t, "remove-node.yml -e host="+l.Replica(t).Name)
+	for next, present := range map[string]string{"next.crt": "ca.crt", "secrets/next.key": "secrets/ca.key"} {
+		harness.Must(t, os.Rename(filepath.Join(l.Dir, next), filepath.Join(l.Dir, present)))
+	}
+	l.time(t, "remove-node.yml -e host=lb2")
 	l.time(t, "destroy.yml")
 }
 
