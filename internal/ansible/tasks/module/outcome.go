@@ -26,7 +26,7 @@ func NodeOf(o Outcome) (*yaml.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	if bytes.Contains(text, []byte(`\ufffd`)) {
+	if bytes.ContainsRune(text, utf8.RuneError) {
 		restoreBytes(n, reflect.ValueOf(o))
 		if keyed, is := o.(Keyed); is {
 			for key, from := range value.Pairs(keyed.Keys()) {
