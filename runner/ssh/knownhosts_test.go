@@ -19,7 +19,9 @@ import (
 // Newer versions of OpenSSH add keys of a kind that pgrun does not know. That
 // is no reason for a warning.
 func TestKnownHostsOfNewerKinds(t *testing.T) {
-	newer := "10.0.0.1 ssh-mldsa44-ed25519 " + base64.StdEncoding.EncodeToString(ssh.Marshal(struct{ Kind, Key string }{"ssh-mldsa44-ed25519", "public"}))
+	const kind = "ssh-newer@example.com"
+	key := ssh.Marshal(struct{ Kind, Key string }{kind, "public"})
+	newer := "10.0.0.1 " + kind + " " + base64.StdEncoding.EncodeToString(key)
 	cases := map[string]string{
 		newer:                        "",
 		newer + " root@db1":          "",
