@@ -53,8 +53,10 @@ func (l *link) subscribeAfterBulk(ctx context.Context, tables []table) error {
 	// before 13.21, 14.18, 15.13, 16.9 or 17.5.
 	subscription := "(SELECT oid FROM pg_catalog.pg_subscription WHERE subname OPERATOR(pg_catalog.=) " +
 		quote.Literal(l.name) + " AND subdbid OPERATOR(pg_catalog.=) " + thisDatabase + ")"
-	markCopied := "UPDATE pg_catalog.pg_subscription_rel SET srsubstate = 'r' WHERE srsubid OPERATOR(pg_catalog.=) " +
-		subscription + " AND srrelid OPERATOR(pg_catalog.=) ANY (SELECT pg_catalog.unnest(" +
+	markCopied := `UPDATE pg_catalog.pg_subscription_rel
+  SET srsubstate = 'r'
+  WHERE srsubid OPERATOR(pg_catalog.=) ` + subscription + `
+    AND srrelid OPERATOR(pg_catalog.=) ANY (SELECT pg_catalog.unnest(` +
 		literals(lists.Map(listNames(tables), quoteRelation)) + ")::pg_catalog.regclass)"
 	// The worker starts only after the commit, so it never sees the origin at an earlier location.
 	skipCopied := "SELECT pg_catalog.pg_replication_origin_advance(pg_catalog.concat('pg_', " + subscription + "), " +
