@@ -9,8 +9,8 @@ import (
 
 func TestPause(t *testing.T) {
 	for settings, want := range map[string]string{
-		`{"ttl":30}`:                                `{"ttl":30}`,
-		`{"pause":false,"ttl":30}`:                  `{"pause":false,"ttl":30}`,
+		`{"ttl":30}`:               `{"ttl":30}`,
+		`{"pause":false,"ttl":30}`: `{"pause":false,"ttl":30}`,
 		`{"pause":true,"ttl":30,"big":12345678901}`: `{"big":12345678901,"ttl":30}`,
 	} {
 		if got, paused := withoutPause([]byte(settings)); string(got) != want || paused != (settings != want) {
