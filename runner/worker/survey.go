@@ -6,7 +6,6 @@ import (
 	"net/http/httptrace"
 	"net/netip"
 	"net/url"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -35,38 +34,45 @@ type portSurvey struct {
 }
 
 // surveyedPort has contexts that end once a port, or all ports of its host, are found to drop connections.
-type surveyedPort struct{ port, host context.Context }
+type surveyedPort struct {
+	port, host         context.Context
+	markPort, markHost context.CancelFunc
+	undecided          *atomic.Int64 // the host's ports that are not known to drop connections
+}
+
+func (p surveyedPort) markDropping() {
+	if p.markPort(); p.undecided.Add(-1) == 0 {
+		p.markHost()
+	}
+}
 
 // newPortSurvey probes nothing until a connection is slow. The caller ends it with close.
 func newPortSurvey(ctx context.Context, r modules.Reader, self runner.Peer, peers []runner.Peer) *portSurvey {
 	wanted := make(chan struct{})
 	s := &portSurvey{ports: map[netip.AddrPort]surveyedPort{}, start: sync.OnceFunc(func() { close(wanted) })}
 	ctx, s.stop = context.WithCancel(ctx)
-	var probes []func()
 	for _, p := range peers {
-		ports := slices.DeleteFunc(p.Ports(), func(port runner.Port) bool { return !port.IsTCPOpenTo(self) })
-		host, markHost := context.WithCancel(context.WithoutCancel(ctx))
-		var dropping atomic.Int64
-		for _, open := range ports {
-			address := netip.AddrPortFrom(p.Address.Unmap(), uint16(open.Number))
-			port, markPort := context.WithCancel(host)
-			s.ports[address] = surveyedPort{port, host}
-			probes = append(probes, func() {
-				if !dropsConnections(ctx, r, address) {
-					return
-				}
-				if markPort(); dropping.Add(1) == int64(len(ports)) {
-					markHost()
-				}
-			})
+		found := surveyedPort{undecided: &atomic.Int64{}}
+		found.host, found.markHost = context.WithCancel(context.WithoutCancel(ctx))
+		for _, port := range p.Ports() {
+			address := netip.AddrPortFrom(p.Address.Unmap(), uint16(port.Number))
+			if _, isListed := s.ports[address]; !isListed && port.IsTCPOpenTo(self) {
+				found.port, found.markPort = context.WithCancel(found.host)
+				found.undecided.Add(1)
+				s.ports[address] = found
+			}
 		}
 	}
 	s.probes.Go(func() {
 		select {
 		case <-ctx.Done():
 		case <-wanted:
-			for _, probe := range probes {
-				s.probes.Go(probe)
+			for address, port := range s.ports {
+				s.probes.Go(func() {
+					if dropsConnections(ctx, r, address) {
+						port.markDropping()
+					}
+				})
 			}
 		}
 	})
