@@ -65,6 +65,7 @@ type commitWatch struct {
 	began           time.Time
 	commits         map[commit]bool // that waited in the first sample
 	mayRepeat       bool
+	nextBy          time.Time
 	isOpen, isFault bool
 }
 
@@ -102,10 +103,22 @@ func (w *commitWatch) add(s sample) {
 		w.isFault = time.Since(w.began) >= pgcodes.LongWait
 		w.isOpen = !w.isFault
 	case w.mayRepeat && w.wasSlow(): // it has seen only the end of a wait, so it watches the next one
-		*w = *watchCommits(s)
-		w.mayRepeat = false
+		w.watchNext(s, time.Now().Add(nextCommitTime))
+	case w.began.Before(w.nextBy):
+		w.watchNext(s, w.nextBy)
 	default:
 		w.isOpen = false
+	}
+}
+
+// nextCommitTime is how long a client may take, after a slow commit, to begin the next one.
+const nextCommitTime = time.Second
+
+// watchNext begins again. If no commit waits now, it looks for one until a deadline.
+func (w *commitWatch) watchNext(s sample, by time.Time) {
+	*w = *watchCommits(s)
+	if w.mayRepeat = false; !w.isOpen && !w.isFault {
+		w.isOpen, w.nextBy = true, by
 	}
 }
 

@@ -172,6 +172,12 @@ func TestCommits(t *testing.T) {
 		}},
 		"asynchronous": {sample: func(time.Duration) sample { return sample{Sync: newSync("", 0, 0)} }},
 		"slow":         {func(d time.Duration) sample { return commitEvery(8*time.Second, d) }, []string{"db2 and db3"}},
+		"slow, with a pause between two commits": {func(d time.Duration) sample {
+			if d >= time.Second && d < 1800*time.Millisecond {
+				return sample{Sync: newSync(quorum, 100, 100)}
+			}
+			return commitEvery(8*time.Second, d)
+		}, []string{"db2 and db3"}},
 		"stalled, and the clients gave up": {
 			func(time.Duration) sample { return sample{Sync: newSync(quorum, 90, 90)} }, []string{"flushed no WAL in 5 s"},
 		},
