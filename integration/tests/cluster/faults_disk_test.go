@@ -93,7 +93,7 @@ func (d *smallDisk) fillAndRestart(t *testing.T, c *faultLab, _ *lab.Host) {
 // starts.
 func (d *smallDisk) halfRewind(t *testing.T, c *faultLab, _ *lab.Host) {
 	d.fillLeader(t, c, nil)
-	harness.Exec(t, d.host, "timeout", "120", "sh", "-ec", `cd /var/lib/postgresql/17/*/
+	harness.Exec(t, d.host, "timeout", "120", "sh", "-ec", `cd /var/lib/postgresql/17/`+c.Name+`
 server="runuser -u postgres -- /usr/lib/postgresql/17/bin/pg_ctl --pgdata=$PWD"
 timeout 10 systemctl stop patroni || $server stop --mode=immediate || true # see stopBeforeRedo
 systemctl stop patroni

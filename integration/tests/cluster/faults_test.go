@@ -43,15 +43,15 @@ func TestFaults(t *testing.T) {
 	for name, inject := range map[string]func(*testing.T, *faultLab){
 		"processes": func(t *testing.T, c *faultLab) {
 			for _, f := range slices.Concat(processFaults(), diskFaults()) {
-				t.Run(f.name, func(t *testing.T) { f.runCase(t, c) })
+				c.runSubtest(t, f.name, f.runCase)
 			}
 			for _, a := range liveActions() {
-				t.Run(a.name, func(t *testing.T) { a.runCase(t, c) })
+				c.runSubtest(t, a.name, a.runCase)
 			}
 		},
 		"hosts": func(t *testing.T, c *faultLab) {
 			for _, f := range hostFaults() {
-				t.Run(f.name, func(t *testing.T) { f.runCase(t, c) })
+				c.runSubtest(t, f.name, f.runCase)
 			}
 			t.Run("changes of the inventory", func(t *testing.T) { applyEdits(t, c) })
 		},
@@ -67,6 +67,14 @@ func TestFaults(t *testing.T) {
 				t.Errorf("%d runs exited with 0 while something was wrong", c.falseSuccesses)
 			}
 		})
+	}
+}
+
+// runSubtest ends the test if a failed case has left the cluster unhealthy, for which each later one would wait.
+func (c *faultLab) runSubtest(t *testing.T, name string, run func(*testing.T, *faultLab)) {
+	t.Helper()
+	if !t.Run(name, func(t *testing.T) { run(t, c) }) {
+		c.AwaitMembers(t, time.Minute)
 	}
 }
 
