@@ -40,7 +40,7 @@ bin/pgrun: $(SOURCES)
 # Beside the binaries: .deb packages, archives for macOS, licences, a bill of materials, SHA256SUMS.
 MAC_ARCHES ?= $(ARCHES)
 DIST       := dist
-NFPM       := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2
+NFPM       := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.1
 release:
 	rm -rf "$(DIST)"
 	for platform in $(ARCHES:%=linux-%) $(MAC_ARCHES:%=darwin-%); do \
