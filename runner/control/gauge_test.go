@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -48,8 +49,17 @@ func (c slowCopy) wait(ctx context.Context, t *runner.Target) error {
 		modules.Until{Name: "copy", Deadline: gauge.Standstill, Met: c.explainMissing, Every: time.Minute})
 }
 
-// change is read every second, which is more frames than a play may otherwise send.
+// change is read every two seconds, which is more frames than a play may otherwise send.
 func (c slowCopy) change(ctx context.Context, t *runner.Target) error {
+	return c.changeWithReadsOf(ctx, t, 400*time.Millisecond)
+}
+
+// changeWithReadsOf has a gauge that takes time, and so is read once in five times that time.
+func (c slowCopy) changeWithReadsOf(ctx context.Context, t *runner.Target, readTime time.Duration) error {
+	read := func(ctx context.Context) (gauge.Reading, error) {
+		time.Sleep(readTime)
+		return c.read(ctx)
+	}
 	command := func(ctx context.Context) error {
 		ctx, cancel := gauge.WithTimeout(ctx, gauge.Deadline, nil)
 		defer cancel()
@@ -57,7 +67,7 @@ func (c slowCopy) change(ctx context.Context, t *runner.Target) error {
 	}
 	return t.Ensure(ctx, modules.Always("copy", modules.Change{Deadline: gauge.Deadline,
 		Apply: func(ctx context.Context, _ modules.Host) error {
-			return gauge.Watch(ctx, gauge.Standstill, c.read, command)
+			return gauge.Watch(ctx, gauge.Standstill, read, command)
 		}}))
 }
 
@@ -92,7 +102,7 @@ func TestStepOfThirtyHours(t *testing.T) {
 				if summary, took := l.runCopy(method, copyTime); !summary.OK() || took < copyTime {
 					t.Fatalf("after %s: %+v", took, l.events[len(l.events)-1].Failure)
 				}
-				half := l.events[len(l.events)/2]
+				half, _ := lists.Find(l.events, func(e runner.Event) bool { return 2*e.Figures["done"] > e.Figures["total"] })
 				left := time.Duration(half.Figures["left_ms"]) * time.Millisecond
 				if !strings.HasPrefix(half.Why, "copy: 1.1 TB of 2.2 TB, 20 MB/s, 1") || left.Round(time.Hour) != copyTime/2 {
 					t.Errorf("at half: %s, %v", half.Why, half.Figures)
@@ -136,7 +146,10 @@ func TestStoppedRunLetsAMovingChangeEnd(t *testing.T) {
 	inSynctest(t, func(t *testing.T, l *lab) {
 		l.stop = make(chan struct{})
 		time.AfterFunc(29*time.Hour, func() { close(l.stop) })
-		if summary, took := l.runCopy(slowCopy.change, copyTime); summary.Hosts["db1"].Changed != 1 {
+		change := func(c slowCopy, ctx context.Context, t *runner.Target) error {
+			return c.changeWithReadsOf(ctx, t, 4*time.Second)
+		}
+		if summary, took := l.runCopy(change, copyTime); summary.Hosts["db1"].Changed != 1 {
 			t.Errorf("after %s: %+v", took, summary)
 		}
 	})
