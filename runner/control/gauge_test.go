@@ -57,7 +57,7 @@ func (c slowCopy) change(ctx context.Context, t *runner.Target) error {
 // changeWithReadsOf has a gauge that takes time, and so is read once in five times that time.
 func (c slowCopy) changeWithReadsOf(ctx context.Context, t *runner.Target, readTime time.Duration) error {
 	read := func(ctx context.Context) (gauge.Reading, error) {
-		time.Sleep(readTime)
+		time.Sleep(readTime) // the cost of the reading, on synctest's clock: no real time passes
 		return c.read(ctx)
 	}
 	command := func(ctx context.Context) error {

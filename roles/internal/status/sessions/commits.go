@@ -65,7 +65,7 @@ type commitWatch struct {
 	began           time.Time
 	commits         map[commit]bool // that waited in the first sample
 	mayRepeat       bool
-	nextBy          time.Time
+	nextBy          time.Time // until when it looks for a commit that waits, after a slow one
 	isOpen, isFault bool
 }
 
@@ -117,7 +117,8 @@ const nextCommitTime = time.Second
 // watchNext begins again. If no commit waits now, it looks for one until a deadline.
 func (w *commitWatch) watchNext(s sample, by time.Time) {
 	*w = *watchCommits(s)
-	if w.mayRepeat = false; !w.isOpen && !w.isFault {
+	w.mayRepeat = false
+	if !w.isOpen && !w.isFault {
 		w.isOpen, w.nextBy = true, by
 	}
 }
