@@ -9,12 +9,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/pg/pgusers"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
+	"github.com/pgrun/pgrun/roles/internal/perdatabase"
 	"github.com/pgrun/pgrun/roles/internal/pgtext"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -25,9 +24,6 @@ import (
 type Query func(ctx context.Context, database, script string) ([]byte, error)
 
 const unreadOutput = "{}"
-
-// maxSessions is how many databases are read at once.
-const maxSessions = 4
 
 // Take returns a snapshot of the catalogs of a server on this host. The server may be a replica.
 func Take(ctx context.Context, r modules.Reader, server postgres.Server) (*Census, error) {
@@ -135,18 +131,17 @@ func takePublic(ctx context.Context, query Query, count *tally) (*Census, error)
 			count.total.Add(1)
 		}
 	}
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(maxSessions)
-	for i := range c.Databases {
-		if d := &c.Databases[i]; d.AcceptsConnections() {
-			group.Go(func() (err error) {
-				d.IsUnread, err = queryJSON(ctx, query, d.Name, readContent, &d.Content)
-				count.done.Add(1)
-				return err
-			})
+	var err error
+	c.Databases, err = perdatabase.Map(ctx, c.Databases, func(ctx context.Context, d Database) (_ Database, err error) {
+		if !d.AcceptsConnections() {
+			return d, nil
 		}
-	}
-	if err := group.Wait(); err != nil {
+		if d.IsUnread, err = queryJSON(ctx, query, d.Name, readContent, &d.Content); err == nil {
+			count.done.Add(1)
+		}
+		return d, err
+	})
+	if err != nil {
 		return nil, err
 	}
 	return c, nil

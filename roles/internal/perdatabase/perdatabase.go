@@ -1,0 +1,57 @@
+// Package perdatabase does the same work in many databases of a server, in several at once. Each database needs a
+// session of its own, whose start costs more than most queries of the catalogs.
+package perdatabase
+
+import (
+	"context"
+	"errors"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pgrun/pgrun/internal/base/rounds"
+	"github.com/pgrun/pgrun/modules"
+)
+
+// Sessions is how many databases are visited at once.
+const Sessions = 4
+
+// Map returns what visit returns for each database, in their order. The first error ends all visits.
+//
+// A visit whose psql cannot connect is repeated alone: a server at max_connections may have only one slot left.
+func Map[Database, Result any](ctx context.Context, databases []Database,
+	visit func(context.Context, Database) (Result, error),
+) ([]Result, error) {
+	results, isDone := make([]Result, len(databases)), make([]bool, len(databases))
+	group, together := errgroup.WithContext(ctx)
+	group.SetLimit(Sessions)
+	for i, database := range databases {
+		group.Go(func() (err error) {
+			if together.Err() != nil {
+				return context.Cause(together)
+			}
+			own := rounds.Start(together) // so that its queries share a session, which ends with the visit
+			defer rounds.End(own)
+			if results[i], err = visit(own, database); isConnectionFailure(err) {
+				return nil
+			}
+			isDone[i] = true
+			return err
+		})
+	}
+	err := group.Wait()
+	for i := 0; err == nil && i < len(databases); i++ {
+		if !isDone[i] {
+			results[i], err = visit(ctx, databases[i])
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return results, nil
+}
+
+func isConnectionFailure(err error) bool {
+	const badConnection = 2 // psql's exit code
+	exit, hasExited := errors.AsType[*modules.ExitError](err)
+	return hasExited && exit.Code == badConnection
+}
