@@ -16,6 +16,7 @@ import (
 	"github.com/pgrun/pgrun/modules/quote"
 	"github.com/pgrun/pgrun/roles/internal/batch"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
+	"github.com/pgrun/pgrun/roles/internal/perdatabase"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -43,21 +44,20 @@ type Affected []pgcollation.Survey
 
 // SurveyServer is SurveyDatabase for all databases. It leaves out one whose locale the host lacks: nobody can enter it.
 func SurveyServer(ctx context.Context, r modules.Reader, server postgres.Server, changed pgcollation.Providers,
-) (affected Affected, _ error) {
+) (Affected, error) {
 	databases, err := batch.ListDatabases(ctx, r, server)
 	if err != nil {
 		return nil, err
 	}
-	for _, d := range databases {
+	survey := func(ctx context.Context, d batch.Database) (pgcollation.Survey, error) {
 		s, err := SurveyDatabase(ctx, r, d, changed)
 		if err != nil && !strings.Contains(err.Error(), "setlocale") {
-			return nil, fmt.Errorf("cannot check the collations of the database %q: %w", d.Name, err)
+			return s, fmt.Errorf("cannot check the collations of the database %q: %w", d.Name, err)
 		}
-		if s.Indexes > 0 {
-			affected = append(affected, s)
-		}
+		return s, nil
 	}
-	return affected, nil
+	surveys, err := perdatabase.Map(ctx, databases, survey)
+	return lists.Filter(surveys, func(s pgcollation.Survey) bool { return s.Indexes > 0 }), err
 }
 
 // ListNames returns the names of the databases.

@@ -5,7 +5,9 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/perdatabase"
 )
 
 // Query is postgres.Server.Query.
@@ -40,21 +42,19 @@ func ListDatabases(ctx context.Context, r modules.Reader, query Query) (names []
 }
 
 // ListOpen returns the schemas that every role may use, from all databases that accept connections.
-func ListOpen(ctx context.Context, r modules.Reader, query Query) (open []Schema, _ error) {
+func ListOpen(ctx context.Context, r modules.Reader, query Query) ([]Schema, error) {
 	databases, err := ListDatabases(ctx, r, query)
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range databases {
+	schemas, err := perdatabase.Map(ctx, databases, func(ctx context.Context, name string) (Schema, error) {
 		schema := Schema{Database: name}
 		if err := query(ctx, r, name, readSchema, nil, &schema); err != nil {
-			return nil, fmt.Errorf("database %s: %w", name, err)
+			return schema, fmt.Errorf("database %s: %w", name, err)
 		}
-		if schema.IsOpen {
-			open = append(open, schema)
-		}
-	}
-	return open, nil
+		return schema, nil
+	})
+	return lists.Filter(schemas, func(s Schema) bool { return s.IsOpen }), err
 }
 
 // heirs are the roles that get what PUBLIC had, so that applications keep working: those that are connected to the

@@ -78,7 +78,7 @@ LEFT JOIN schema w ON w.nspname OPERATOR(pg_catalog.=) :'schema'
 LEFT JOIN schema f ON f.nspname OPERATOR(pg_catalog.=) v.schema;
 `
 
-func (w *Wanted) extensionStep(t *runner.Target, v *catalogCache, e Extension, database string) modules.Module {
+func (w *Wanted) extensionStep(t notifier, v *catalogCache, e Extension, database string) modules.Module {
 	s := v.Server
 	values := map[string]string{"name": e.Name, "schema": e.targetSchema()}
 	find := func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {

@@ -3,10 +3,10 @@ package objects
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/runner"
 )
 
 // lockedError is a database that its owner has closed, or in which VACUUM FULL or REINDEX SYSTEM locks a catalog.
@@ -14,8 +14,17 @@ type lockedError struct{ why string }
 
 func (e *lockedError) Error() string { return e.why }
 
-// lockedDatabases are those that cannot be read, by name.
-type lockedDatabases map[string]*lockedError
+// lockedDatabases are those that cannot be read.
+type lockedDatabases struct{ byName sync.Map }
+
+func (l *lockedDatabases) add(name string, why *lockedError) { l.byName.Store(name, why) }
+
+// check returns the lockedError of a database, or nil.
+func (l *lockedDatabases) check(name string) error {
+	stored, _ := l.byName.Load(name)
+	why, _ := stored.(error)
+	return why
+}
 
 // readCatalogLock also counts a lock that is only requested, since readers queue behind it.
 const readCatalogLock = `SELECT pg_catalog.to_json(EXISTS (SELECT FROM pg_catalog.pg_lock_status() l
@@ -31,7 +40,7 @@ const loginTimeout = 50 * time.Second
 // database.
 type lockAwareServer struct {
 	Server
-	locked lockedDatabases
+	locked *lockedDatabases
 }
 
 // Query implements Server.
@@ -41,7 +50,7 @@ func (s lockAwareServer) Query(
 	if database == "postgres" { // only a superuser can lock its catalogs
 		return s.Server.Query(ctx, r, database, text, values, into)
 	}
-	if err := s.locked[database]; err != nil {
+	if err := s.locked.check(database); err != nil {
 		return err
 	}
 	asking, cancel := context.WithTimeout(ctx, loginTimeout)
@@ -56,14 +65,14 @@ func (s lockAwareServer) Query(
 	if !isLocked {
 		return failure
 	}
-	s.locked[database] = &lockedError{"another session locks a system catalog of the database " + database}
-	return s.locked[database]
+	s.locked.add(database, &lockedError{"another session locks a system catalog of the database " + database})
+	return s.locked.check(database)
 }
 
 // skipIfLocked skips a step that a lockedError keeps from being checked. A change that it has found still fails.
 //
 // Bounded: it does nothing.
-func skipIfLocked(t *runner.Target, step modules.Module) modules.Module {
+func skipIfLocked(t notifier, step modules.Module) modules.Module {
 	return modules.Func{Name: step.String(), Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		change, err := step.Check(ctx, r)
 		locked, isLocked := errors.AsType[*lockedError](err)

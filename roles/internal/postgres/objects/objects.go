@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -77,14 +76,14 @@ func (w *Wanted) Ensure(ctx context.Context, t *runner.Target, s Server, own []R
 			own = append(own, role)
 		}
 	}
-	locked := lockedDatabases{}
+	locked := &lockedDatabases{}
 	s = lockAwareServer{s, locked}
 	v := w.newCatalogCache(s, own)
 	live, err := v.readCluster(ctx, t)
 	if err != nil {
 		return err
 	}
-	maps.Copy(locked, live.listClosed())
+	live.markClosed(locked)
 	w = w.skipBarred(ctx, t, live.Barred)
 	for _, refuse := range []func() error{
 		func() error { return w.refuseMissing(live, own) },
@@ -152,13 +151,10 @@ func (w *Wanted) allSteps(t *runner.Target, v *catalogCache, own []Role) []modul
 	for _, c := range w.managedScopes() {
 		steps = append(steps, c.ensureStep(v))
 	}
-	for _, db := range withoutAbsent(w.Databases) {
-		steps = append(steps, w.stepsInDatabase(t, v, db)...)
-	}
-	return append(steps, w.dropSteps(v)...)
+	return slices.Concat(steps, w.stepsInDatabases(t, v), w.dropSteps(v))
 }
 
-func (w *Wanted) stepsInDatabase(t *runner.Target, v *catalogCache, db Database) (steps []modules.Module) {
+func (w *Wanted) stepsInDatabase(t notifier, v *catalogCache, db Database) (steps []modules.Module) {
 	for _, s := range db.Schemas {
 		steps = append(steps, skipIfLocked(t, s.ensureStep(v, db)))
 	}

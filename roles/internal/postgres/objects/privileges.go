@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/runner"
 )
 
 // grantCount counts the objects on which a privilege is granted directly to the role. A privilege inherited from a
@@ -104,7 +103,7 @@ FROM (SELECT n, there, pg_catalog.count(*) FILTER (WHERE found AND has) AS has,
 `
 
 // ensureStep grants missing privileges or, with `state: absent`, revokes existing ones.
-func (g Grant) ensureStep(t *runner.Target, v *catalogCache, db Database) modules.Module {
+func (g Grant) ensureStep(t notifier, v *catalogCache, db Database) modules.Module {
 	name := fmt.Sprintf("privileges of %s in %s", g.To, db.Name)
 	if g.hasSchemaPrivileges() {
 		name += "." + cmp.Or(g.targetSchema(), "*")
@@ -134,7 +133,7 @@ func (g Grant) ensureStep(t *runner.Target, v *catalogCache, db Database) module
 }
 
 // choosePrivileges is like diffPrivileges, and warns about a missing schema.
-func (g Grant) choosePrivileges(t *runner.Target, db Database, list []privilege, live []grantCount) []privilege {
+func (g Grant) choosePrivileges(t notifier, db Database, list []privilege, live []grantCount) []privilege {
 	differ, waits := g.diffPrivileges(list, live)
 	if !waits || g.isAbsent() {
 		return differ

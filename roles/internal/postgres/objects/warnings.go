@@ -201,13 +201,11 @@ func (l *liveDatabase) whyClosed(name string) string {
 	return ""
 }
 
-// listClosed returns the databases that accept no connections, as their owners may decide.
-func (l *liveCluster) listClosed() lockedDatabases {
-	closed := lockedDatabases{}
+// markClosed marks the databases that accept no connections, as their owners may decide.
+func (l *liveCluster) markClosed(locked *lockedDatabases) {
 	for name, db := range l.Databases {
 		if db != nil && db.whyClosed(name) != "" {
-			closed[name] = &lockedError{"nobody can connect to the database " + name}
+			locked.add(name, &lockedError{"nobody can connect to the database " + name})
 		}
 	}
-	return closed
 }

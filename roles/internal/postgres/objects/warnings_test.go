@@ -139,14 +139,15 @@ func TestClosedDatabasesAreNotQueried(t *testing.T) {
 	live := liveCluster{Databases: map[string]*liveDatabase{
 		"open": {}, "closed": {Closed: true}, "half dropped": {Limit: &invalid},
 	}}
-	s := lockAwareServer{locked: live.listClosed()}
+	s := lockAwareServer{locked: &lockedDatabases{}}
+	live.markClosed(s.locked)
 	for _, name := range []string{"closed", "half dropped"} {
 		err := s.Query(t.Context(), nil, name, "", nil, nil)
 		if _, is := errors.AsType[*lockedError](err); !is {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if err := s.locked["open"]; err != nil {
+	if err := s.locked.check("open"); err != nil {
 		t.Error(err)
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/collation"
 	"github.com/pgrun/pgrun/roles/internal/member"
+	"github.com/pgrun/pgrun/roles/internal/perdatabase"
 	"github.com/pgrun/pgrun/roles/internal/postgres/storage"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -116,25 +117,29 @@ func writeRecord(ctx context.Context, h modules.Host, t *runner.Target) error {
 		return err
 	}
 	var databases []database
-	if err := member.Server(o.View).Query(ctx, h, "postgres", readDatabases, nil, &databases); err != nil {
+	server := member.Server(o.View)
+	if err := server.Query(ctx, h, "postgres", readDatabases, nil, &databases); err != nil {
 		return err
 	}
-	r := record{Taken: time.Now()}
 	for _, d := range databases {
 		if d.Provider == "c" && d.Version != "" && d.Version != installed.Glibc {
 			t.Warn("the database %q was indexed with glibc %.10q, but %s has %s. The %s. See docs/system-upgrade.md", d.Name,
 				d.Version, t.Host.Name, installed.Glibc, collation.Harm)
 		}
-		var providers []string
-		if err := member.Server(o.View).Query(ctx, h, d.Name, readProviders, nil, &providers); err != nil {
-			return err
-		}
-		if slices.Contains(providers, "c") {
-			r.Glibc = installed.Glibc
-		}
-		if slices.Contains(providers, "i") {
-			r.ICU = installed.ICU
-		}
+	}
+	used, err := perdatabase.Map(ctx, databases, func(ctx context.Context, d database) (providers []string, err error) {
+		err = server.Query(ctx, h, d.Name, readProviders, nil, &providers)
+		return providers, err
+	})
+	if err != nil {
+		return err
+	}
+	r, providers := record{Taken: time.Now()}, slices.Concat(used...)
+	if slices.Contains(providers, "c") {
+		r.Glibc = installed.Glibc
+	}
+	if slices.Contains(providers, "i") {
+		r.ICU = installed.ICU
 	}
 	text, err := json.Marshal(r)
 	if err != nil {

@@ -1,0 +1,73 @@
+package objects
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/perdatabase"
+)
+
+// notifier is what the steps in a database need of runner.Target.
+type notifier interface {
+	Warn(format string, args ...any)
+	AfterRestart(ctx context.Context, step, why string)
+}
+
+// mutedNotifier only remembers that a step had something to report.
+type mutedNotifier struct{ hasNews bool }
+
+func (n *mutedNotifier) Warn(string, ...any) { n.hasNews = true }
+
+func (n *mutedNotifier) AfterRestart(context.Context, string, string) { n.hasNews = true }
+
+// stepsInDatabases returns the steps in all databases. Steps run one at a time, and most find nothing to do. So the
+// first step of a few databases checks all of theirs at once, and those that have passed need no query of their own.
+func (w *Wanted) stepsInDatabases(t notifier, v *catalogCache) (steps []modules.Module) {
+	hasNoSteps := func(db Database) bool { return len(w.stepsInDatabase(t, v, db)) == 0 }
+	for group := range slices.Chunk(slices.DeleteFunc(withoutAbsent(w.Databases), hasNoSteps), perdatabase.Sessions) {
+		var ahead sync.Once
+		var passed []int // for each database; nil if its steps must find the error themselves
+		for i, db := range group {
+			for n, step := range w.stepsInDatabase(t, v, db) {
+				find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+					ahead.Do(func() { passed = w.checkAhead(ctx, r, v, group) })
+					if passed != nil && n < passed[i] {
+						return nil, nil
+					}
+					return step.Check(ctx, r)
+				}
+				steps = append(steps, modules.Func{Name: step.String(), Find: find})
+			}
+		}
+	}
+	return steps
+}
+
+// aheadTimeout leaves a database that is slow or locked to its own steps, each of which has its own timeout.
+const aheadTimeout = 5 * time.Second
+
+// checkAhead returns for each database how many of its first steps have nothing to change or report.
+func (w *Wanted) checkAhead(ctx context.Context, r modules.Reader, v *catalogCache, group []Database) []int {
+	if len(group) == 1 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, aheadTimeout)
+	defer cancel()
+	if _, err := v.readCluster(ctx, r); err != nil { // from here on, the checks only read the cache
+		return nil
+	}
+	passed, _ := perdatabase.Map(ctx, group, func(ctx context.Context, db Database) (count int, _ error) {
+		var muted mutedNotifier
+		for _, step := range w.stepsInDatabase(&muted, v, db) {
+			if change, err := step.Check(ctx, r); change != nil || err != nil || muted.hasNews {
+				break
+			}
+			count++
+		}
+		return count, nil
+	})
+	return passed
+}
