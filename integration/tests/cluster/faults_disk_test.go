@@ -102,7 +102,9 @@ truncate --size=-40M `+ballast+`
 rm -f standby.signal
 runuser -u postgres -- /usr/lib/postgresql/17/bin/postgres --single -D "$PWD" -c archive_mode=on -c `+
 		`archive_command=false template1 </dev/null`)
-	harness.SQL(t, c.Leader(t), "create table fills as select repeat(md5(i::text), 30) from generate_series(1, 150000) i")
+	successor := c.Leader(t) // it has the leader key before its promotion ends
+	harness.AwaitAnswer(t, successor, "postgres", "select pg_is_in_recovery()", "f")
+	harness.SQL(t, successor, "create table fills as select repeat(md5(i::text), 30) from generate_series(1, 150000) i")
 	harness.Exec(t, d.host, "systemctl", "start", "patroni")
 	harness.Eventually(t, time.Minute, func(ctx context.Context) error {
 		_, err := d.host.Exec(ctx, "journalctl", "--quiet", "--unit=patroni",
