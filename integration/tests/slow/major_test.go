@@ -179,15 +179,15 @@ func (u slowUpgrade) checkUpgrade(t *testing.T) {
 	r.AwaitWarning(t, "linking of files", "a signal has stopped") // and the replica copies the leader
 	thawLink()
 
-	r.AwaitOutlasted(t, "rough ANALYZE of app")
+	r.AwaitOutlasted(t, "rough ANALYZE")
 	release := lockTable(t, u.leader, "app", "t1")
-	r.AwaitWarning(t, "ANALYZE of app", "waits for a lock")
+	r.AwaitWarning(t, "ANALYZE", "waits for a lock")
 	release()
 
-	r.AwaitOutlasted(t, "amcheck in postgres")
-	r.AwaitGauge(t, "amcheck in template1")
+	r.AwaitGauge(t, "amcheck")
 	thaw := slowlab.Freeze(t, u.leader, "^postgres: .*postgres template1 .local. SELECT")
-	r.AwaitWarning(t, "amcheck in template1", "a signal has stopped")
+	r.AwaitOutlasted(t, "amcheck")
+	r.AwaitWarning(t, "amcheck", "a signal has stopped")
 	thaw()
 	if len(r.Select(func(e slowlab.Event) bool { return strings.Contains(e.Why, "database postgres were checked") })) > 0 {
 		t.Error("the slow index check did not finish")

@@ -3,6 +3,7 @@
 package indexcheck
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/batch"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
+	"github.com/pgrun/pgrun/roles/internal/perdatabase"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
@@ -32,12 +34,13 @@ func Step(server postgres.Server, warn WarnFunc) modules.Module {
 			if err != nil {
 				warn("no index was checked: %s: %v", checkLater, err)
 			}
-			for _, d := range databases {
-				if err := warnOfDatabase(ctx, h, d, warn); err != nil {
-					warn("not all indexes of the database %s were checked: %s: %v", d.Name, checkLater, err)
+			checks, err := checkDatabases(ctx, h, databases)
+			for _, c := range checks {
+				if err := c.warnOfRejected(ctx, h, warn); err != nil {
+					warn("not all indexes of the database %s were checked: %s: %v", c.database.Name, checkLater, err)
 				}
 			}
-			return ctx.Err()
+			return cmp.Or(err, ctx.Err())
 		},
 	})
 }
@@ -72,58 +75,76 @@ const perTransaction = 200
 // The SQLSTATEs of a check.
 const dataCorrupted, indexCorrupted, queryCanceled = "XX001", "XX002", "57014"
 
-func warnOfDatabase(ctx context.Context, h modules.Host, d batch.Database, warn WarnFunc) error {
-	all, err := batch.Query[[]batch.OID](ctx, h, d, listIndexes, nil)
+// check is the check of one database.
+type check struct {
+	database  batch.Database
+	indexes   []batch.OID
+	rejected  []batch.OID
+	reason    string
+	unchecked error // why some index was not checked
+}
+
+// checkDatabases fails only if ctx ends.
+func checkDatabases(ctx context.Context, h modules.Host, databases []batch.Database) ([]check, error) {
+	checks, err := perdatabase.Map(ctx, databases, func(ctx context.Context, d batch.Database) (check, error) {
+		indexes, err := batch.Query[[]batch.OID](ctx, h, d, listIndexes, nil)
+		return check{database: d, indexes: indexes, unchecked: err}, nil
+	})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	var found findings
-	what := "amcheck in " + d.Name
-	// A small database is done before the first reading, and there may be thousands.
-	gauge.Report(ctx, gauge.Reading{What: what, Unit: "indexes", Total: int64(len(all))})
+	var done atomic.Int64
+	var total int64
+	for _, c := range checks {
+		total += int64(len(c.indexes))
+	}
 	activity := pggauge.Activity{
-		What: what, Unit: "indexes", Roles: []string{pgusers.Superuser},
-		Count: func(context.Context) (int64, int64) { return found.checked.Load(), int64(len(all)) },
+		What: "amcheck", Unit: "indexes", Roles: []string{pgusers.Superuser},
+		Count: func(context.Context) (int64, int64) { return done.Load(), total },
 	}
-	unchecked := activity.Watch(ctx, h, func(ctx context.Context) error { return found.checkAll(ctx, h, d, all) })
-	if len(found.rejected) == 0 {
-		return unchecked
+	return perdatabase.Map(ctx, checks, func(ctx context.Context, c check) (check, error) {
+		err := activity.Watch(ctx, h, func(ctx context.Context) error { return c.checkAll(ctx, h, &done) })
+		c.unchecked = cmp.Or(c.unchecked, err)
+		// A small database is done before the first reading, and there may be thousands.
+		gauge.Report(ctx, gauge.Reading{What: activity.What, Unit: activity.Unit, Done: done.Load(), Total: total})
+		return c, nil
+	})
+}
+
+// warnOfRejected returns why some index was not checked.
+func (c *check) warnOfRejected(ctx context.Context, r modules.Reader, warn WarnFunc) error {
+	if len(c.rejected) == 0 {
+		return c.unchecked
 	}
 	const describe = reindex.Select + "i.indexrelid OPERATOR(pg_catalog.=) ANY (:'oids');"
-	indexes, err := batch.Query[[]reindex.Index](ctx, h, d, describe,
-		map[string]string{"oids": batch.FormatArray(found.rejected)})
+	indexes, err := batch.Query[[]reindex.Index](ctx, r, c.database, describe,
+		map[string]string{"oids": batch.FormatArray(c.rejected)})
 	if err != nil {
 		return err
 	}
 	warn("amcheck rejects indexes (%s), so queries may return wrong results, and restore tests fail: %s",
-		found.reason, reindex.Advise(indexes))
-	return unchecked
+		c.reason, reindex.Advise(indexes))
+	return c.unchecked
 }
 
-type findings struct {
-	checked  atomic.Int64
-	rejected []batch.OID
-	reason   string
-}
-
-// checkAll returns why some index was not checked.
-func (found *findings) checkAll(ctx context.Context, h modules.Host, d batch.Database, all []batch.OID) error {
+// checkAll adds the checked indexes to done. It returns why some index was not checked.
+func (c *check) checkAll(ctx context.Context, h modules.Host, done *atomic.Int64) error {
 	var unchecked error
-	for oids := range slices.Chunk(all, perTransaction) {
+	for oids := range slices.Chunk(c.indexes, perTransaction) {
 		checks := batch.Batch{Setup: declareCheck}
 		for _, oid := range oids {
 			checks.Steps = append(checks.Steps, fmt.Sprintf(checkIndex, oid))
 		}
-		failures, err := checks.Run(ctx, h, d)
+		failures, err := checks.Run(ctx, h, c.database)
 		if err != nil {
 			return err
 		}
-		found.checked.Add(int64(len(oids)))
+		done.Add(int64(len(oids)))
 		for _, f := range failures {
 			switch f.State {
 			case queryCanceled:
 			case dataCorrupted, indexCorrupted:
-				found.rejected, found.reason = append(found.rejected, oids[f.Step]), f.Message
+				c.rejected, c.reason = append(c.rejected, oids[f.Step]), f.Message
 			default:
 				unchecked = fmt.Errorf("the index with the OID %d: %s", oids[f.Step], f.Message)
 			}

@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/internal/member"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
+	"github.com/pgrun/pgrun/roles/internal/perdatabase"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -54,19 +56,22 @@ func (j *job) readSchemas(ctx context.Context, c *census.Census) (map[string]sch
 		types += "|aclitem" // its format has changed
 	}
 	values := map[string]string{"types": "^(" + types + ")$"}
-	schemas := map[string]schemaFacts{}
-	for _, database := range c.Databases {
-		if !database.AcceptsConnections() {
-			continue
-		}
-		var facts schemaFacts
-		err := pggauge.WatchSessions(ctx, j, "schema of the database "+database.Name, func(ctx context.Context) error {
-			return j.old.Server().Query(ctx, j, database.Name, readSchema, values, &facts)
+	databases := lists.Filter(c.Databases, census.Database.AcceptsConnections)
+	all, err := perdatabase.Map(ctx, databases, func(ctx context.Context, d census.Database) (facts schemaFacts, _ error) {
+		err := pggauge.WatchSessions(ctx, j, "schema of the database "+d.Name, func(ctx context.Context) error {
+			return j.old.Server().Query(ctx, j, d.Name, readSchema, values, &facts)
 		})
 		if err != nil {
-			return nil, fmt.Errorf("cannot read the schema of the database %s: %w", database.Name, err)
+			return facts, fmt.Errorf("cannot read the schema of the database %s: %w", d.Name, err)
 		}
-		schemas[database.Name] = facts
+		return facts, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	schemas := map[string]schemaFacts{}
+	for i, facts := range all {
+		schemas[databases[i].Name] = facts
 	}
 	return schemas, nil
 }

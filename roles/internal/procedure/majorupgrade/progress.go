@@ -39,9 +39,11 @@ func withRelations(a pggauge.Activity, r modules.Reader, from, to postgres.Insta
 	return a
 }
 
+// firstUserOID is the lowest OID that initdb does not use.
+const firstUserOID = 16384
+
 // countRelations estimates the users' tables, indexes and sequences by their files in the default tablespace.
 func countRelations(ctx context.Context, r modules.Reader, data string) (count int64) {
-	const firstUserOID = 16384
 	databases, _ := r.ReadDir(ctx, data+"/base") // pg_upgrade drops and creates some meanwhile
 	for _, database := range databases {
 		files, _ := r.ReadDir(ctx, data+"/base/"+database)

@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/batch"
 	"github.com/pgrun/pgrun/roles/internal/census"
 	"github.com/pgrun/pgrun/roles/internal/member/pggauge"
+	"github.com/pgrun/pgrun/roles/internal/perdatabase"
 	"github.com/pgrun/pgrun/roles/internal/procedure/majorupgrade/searchpath"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -90,26 +91,36 @@ func (j *job) tryMaintenance(ctx context.Context, h modules.Host) error {
 		if err != nil {
 			j.Warn("the rehearsal could not try ANALYZE, REINDEX and REFRESH: %v", err)
 		}
-		for _, d := range databases {
-			var defects []searchpath.Defect
-			err := pggauge.WatchSessions(ctx, h, "test of the database "+d.Name, func(ctx context.Context) (err error) {
-				defects, err = searchpath.Rehearse(ctx, h, d, j.serverSearchPath())
+		type trial struct {
+			defects []searchpath.Defect
+			err     error
+		}
+		trials, err := perdatabase.Map(ctx, databases, func(ctx context.Context, d batch.Database) (t trial, _ error) {
+			t.err = pggauge.WatchSessions(ctx, h, "test of the database "+d.Name, func(ctx context.Context) (err error) {
+				t.defects, err = searchpath.Rehearse(ctx, h, d, j.serverSearchPath())
 				return err
 			})
-			if err != nil {
-				j.Warn("the rehearsal could not try ANALYZE, REINDEX and REFRESH in the database %s: %v", d.Name, err)
+			return t, nil
+		})
+		for i, t := range trials {
+			if t.err != nil {
+				j.Warn("the rehearsal could not try ANALYZE, REINDEX and REFRESH in the database %s: %v", databases[i].Name, t.err)
 			}
-			for _, defect := range defects {
-				next := "write the schema before every name in its definition"
-				if defect.Cure != "" {
-					next = "before or after the upgrade, run `" + defect.Cure + "` in the database " + d.Name
-				}
-				j.advise("PostgreSQL %d searches only pg_catalog during ANALYZE, REINDEX and REFRESH, which breaks %s in %s "+
-					"(%s): %s", j.plan.To, census.List(defect.Objects), d.Name, defect.Reason, next)
-			}
+			j.warnOfDefects(databases[i].Name, t.defects)
 		}
-		return nil
+		return err
 	}, "-c fsync=off -c autovacuum=off")
+}
+
+func (j *job) warnOfDefects(database string, defects []searchpath.Defect) {
+	for _, defect := range defects {
+		next := "write the schema before every name in its definition"
+		if defect.Cure != "" {
+			next = "before or after the upgrade, run `" + defect.Cure + "` in the database " + database
+		}
+		j.advise("PostgreSQL %d searches only pg_catalog during ANALYZE, REINDEX and REFRESH, which breaks %s in %s "+
+			"(%s): %s", j.plan.To, census.List(defect.Objects), database, defect.Reason, next)
+	}
 }
 
 func (j *job) serverSearchPath() string {
