@@ -4,6 +4,7 @@ package releases
 
 import (
 	"maps"
+	"regexp"
 	"testing"
 	"time"
 
@@ -94,5 +95,69 @@ func TestClusterOfFormat7(t *testing.T) {
 
 	scenario.FailoverUnderLoad(t, c)
 	checkStoredRows(t, c, stored)
+	c.CheckHealthy(t)
+}
+
+// format7WithBackups has two members and no TLS, for which the changelog has steps of their own.
+const format7WithBackups = `all:
+  vars:
+    cluster: {name: orders}
+    pki: {ca_certificate: !file ca.crt, ca_key: !file secrets/ca.key}
+    pgbackrest: {cipher_pass: !file secrets/backups}
+    haproxy: {statistics_password: !file secrets/statistics}
+    patroni:
+      superuser_password: !file secrets/superuser
+      replication_password: !file secrets/replication
+      rewind_password: !file secrets/rewind
+      restapi_password: !file secrets/restapi
+    postgres:
+      roles: [{name: app, password: !file secrets/app}]
+      databases: [{name: app, owner: app}]
+  hosts:
+    db1: {ansible_host: 10.0.0.11}
+    db2: {ansible_host: 10.0.0.12}
+    lb1: {ansible_host: 10.0.0.21}
+  children:
+    etcd: {hosts: {db1: {}, db2: {}, lb1: {}}}
+    postgres: {hosts: {db1: {}, db2: {}}}
+    balancers: {hosts: {lb1: {}}}
+    backup: {hosts: {lb1: {}}}
+`
+
+// TestBackupOfFormat7 takes over a cluster of release 0.7.0 and moves it to TLS, while a client writes. It then
+// restores that release's backup, with the WAL that both releases have archived.
+func TestBackupOfFormat7(t *testing.T) {
+	t.Parallel()
+	former := harness.BuildRelease(t, format7)
+	c := harness.StartLab(t, lab.Config{
+		Name: "backup-7", Ready: true, KeepsDefaults: true, Hosts: []string{"db1", "db2", "lb1"},
+	})
+	harness.Must(t, c.Describe(t.Context(), former.Binary(), harness.PostponeBackups(format7WithBackups)))
+	former.Run(t, c, "site.yml")
+	stored := storeRows(t, c)
+	former.Run(t, c, "backup.yml")
+	info := harness.Exec(t, c.Host("lb1"), "runuser", "-u", "postgres", "--", "pgbackrest", "info")
+	label := regexp.MustCompile(`incr backup: (\S+)`).FindStringSubmatch(info)
+	if label == nil {
+		t.Fatalf("want an incremental backup: %s", info)
+	}
+	w := c.StartWriting(t, "moment")
+	c.AwaitArchived(t, harness.SwitchWAL(t, c.Leader(t)))
+
+	c.Site(t).Want(t, harness.ExitRefused).WantMentions(t, "members: true", "required: false")
+	c.RewriteInventory(t, "pki: {", "pki: {members: true, required: false, ")
+	c.Site(t).Want(t, 0)
+	scenario.CheckSecondRun(t, c)
+	w.AwaitWrites(t, 10*time.Second)
+	moment := time.Now()
+	w.AwaitWrites(t, 10*time.Second)
+	w.Finish(t, "the first run over 0.7.0, with the move to TLS", harness.SwitchoverNorm)
+
+	harness.AppSQL(t, c.Leader(t), "DELETE FROM stored WHERE n > 10")
+	harness.Run(t, "restore.yml", "-i", c.Inventory(), "-e", harness.TimeTarget(moment), "-e", "consent=orders").
+		Want(t, 0).WantMentions(t, label[1])
+	checkStoredRows(t, c, stored)
+	c.CheckRowsUntil(t, w, moment)
+	c.Site(t).Want(t, 0)
 	c.CheckHealthy(t)
 }
