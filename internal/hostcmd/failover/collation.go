@@ -12,6 +12,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -19,6 +20,7 @@ import (
 	"github.com/pgrun/pgrun/internal/base/atomicfile"
 	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/osfile"
+	"github.com/pgrun/pgrun/internal/host/perdatabase"
 	"github.com/pgrun/pgrun/internal/host/procfs"
 	"github.com/pgrun/pgrun/internal/host/release"
 	"github.com/pgrun/pgrun/internal/pg/pgclient"
@@ -114,7 +116,7 @@ func queryJSON[T []string | pgcollation.Survey](ctx context.Context, c *pgclient
 }
 
 // surveyAll returns a survey of each database. It leaves out one that nobody can enter, as for a missing locale.
-func (m *member) surveyAll(ctx context.Context, s pgcollation.Scope) (surveys []pgcollation.Survey, _ error) {
+func (m *member) surveyAll(ctx context.Context, s pgcollation.Scope) ([]pgcollation.Survey, error) {
 	var names []string
 	err := m.inDatabase(ctx, "postgres", s, func(c *pgclient.Conn) error {
 		return queryJSON(ctx, c, pgcollation.ListDatabases, &names)
@@ -122,7 +124,7 @@ func (m *member) surveyAll(ctx context.Context, s pgcollation.Scope) (surveys []
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range names {
+	found, err := perdatabase.Map(ctx, names, func(ctx context.Context, name string) ([]pgcollation.Survey, error) {
 		var survey pgcollation.Survey
 		err := m.inDatabase(ctx, name, s, func(c *pgclient.Conn) error {
 			return queryJSON(ctx, c, s.SelectSurvey(), &survey)
@@ -130,14 +132,14 @@ func (m *member) surveyAll(ctx context.Context, s pgcollation.Scope) (surveys []
 		const noSuchDatabase, invalidLocale = "3D000", "XX000"
 		if refused, is := errors.AsType[*pgclient.ServerError](err); is &&
 			(refused.Code == noSuchDatabase || refused.Code == invalidLocale) {
-			continue
+			return nil, nil
 		}
 		if err != nil {
 			return nil, fmt.Errorf("the database %q: %w", name, err)
 		}
-		surveys = append(surveys, survey)
-	}
-	return surveys, nil
+		return []pgcollation.Survey{survey}, nil
+	})
+	return slices.Concat(found...), err
 }
 
 func isAffected(s pgcollation.Survey) bool { return s.Indexes > 0 }

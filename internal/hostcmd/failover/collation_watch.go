@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/host/perdatabase"
 	"github.com/pgrun/pgrun/internal/host/procfs"
 	"github.com/pgrun/pgrun/internal/pg/pgclient"
 	"github.com/pgrun/pgrun/internal/pg/pgcollation"
@@ -79,11 +80,11 @@ func (w *collationWatch) look(ctx context.Context, c *cluster) error {
 	return w.lookAsPrimary(ctx, c)
 }
 
-// survey repeats its queries when the circumstances change, and otherwise spends at most a twentieth of the time.
+// survey repeats its queries when the circumstances change, and otherwise uses at most a twentieth of a core.
 func (w *collationWatch) survey(ctx context.Context, r CollationRecord, interval time.Duration) error {
 	changed := r.listChanged(w.own)
 	now := fmt.Sprint(w.readOn, changed, r.Rebuild == nil)
-	if now == w.surveyedOn && time.Since(w.surveyedAt) < max(interval, 20*w.surveyTook) {
+	if now == w.surveyedOn && time.Since(w.surveyedAt) < max(interval, 20*perdatabase.Sessions*w.surveyTook) {
 		return nil
 	}
 	began := time.Now()

@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"github.com/pgrun/pgrun/internal/base/lists"
+	"github.com/pgrun/pgrun/internal/host/perdatabase"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/perdatabase"
 )
 
 // Query is postgres.Server.Query.

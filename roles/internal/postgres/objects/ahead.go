@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/host/perdatabase"
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/internal/perdatabase"
 )
 
 // notifier is what the steps in a database need of runner.Target.

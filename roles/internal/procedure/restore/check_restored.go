@@ -99,7 +99,6 @@ func (j *job) checkRestoredData(ctx context.Context, h modules.Host) (restored *
 	if err := j.warnOfUnlogged(ctx, h, restored); err != nil {
 		return nil, nil, err
 	}
-	j.warnOfStale(ctx, h)
 	dropped, err := j.findHalfDropped(ctx, h, restored)
 	return restored, append(faults, dropped...), err
 }
@@ -206,6 +205,7 @@ func (j *job) checkPausedData(ctx context.Context, h modules.Host) error {
 	if err != nil {
 		return err
 	}
+	j.announceStale(ctx, h)
 	return j.publishCheckResult(ctx, h, restored, faults)
 }
 

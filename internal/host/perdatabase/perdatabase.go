@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pgrun/pgrun/internal/base/rounds"
+	"github.com/pgrun/pgrun/internal/pg/pgclient"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -17,7 +18,7 @@ const Sessions = 4
 
 // Map returns what visit returns for each database, in their order. The first error ends all visits.
 //
-// A visit whose psql cannot connect is repeated alone: a server at max_connections may have only one slot left.
+// A visit that cannot connect is repeated alone: a server at max_connections may have only one slot left.
 func Map[Database, Result any](ctx context.Context, databases []Database,
 	visit func(context.Context, Database) (Result, error),
 ) ([]Result, error) {
@@ -51,7 +52,10 @@ func Map[Database, Result any](ctx context.Context, databases []Database,
 }
 
 func isConnectionFailure(err error) bool {
-	const badConnection = 2 // psql's exit code
+	const tooManyConnections, badConnection = "53300", 2 // a SQLSTATE, and psql's exit code
+	if refusal, isRefused := errors.AsType[*pgclient.ServerError](err); isRefused {
+		return refusal.Code == tooManyConnections
+	}
 	exit, hasExited := errors.AsType[*modules.ExitError](err)
 	return hasExited && exit.Code == badConnection
 }
