@@ -13,7 +13,7 @@ import (
 )
 
 // Number is hard-coded, because a clone may have no tags. Between releases it ends in -dev.
-const Number = "0.8.0-dev"
+const Number = "0.8.0"
 
 // Unstamped stands for the releases that did not record their number.
 const Unstamped = "0.6.0 or earlier"
