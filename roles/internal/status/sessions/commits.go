@@ -64,7 +64,7 @@ type commitWatch struct {
 	first, last     sample
 	began           time.Time
 	commits         map[commit]bool // that waited in the first sample
-	mayRepeat       bool
+	repeatsLeft     int
 	nextBy          time.Time // until when it looks for a commit that waits, after a slow one
 	isOpen, isFault bool
 }
@@ -86,7 +86,7 @@ func watchCommits(first sample) *commitWatch {
 		}
 	}
 	w.add(first)
-	w.mayRepeat = true
+	w.repeatsLeft = maxRepeats
 	return w
 }
 
@@ -102,25 +102,39 @@ func (w *commitWatch) add(s sample) {
 	case w.isPending():
 		w.isFault = time.Since(w.began) >= pgcodes.LongWait
 		w.isOpen = !w.isFault
-	case w.mayRepeat && w.wasSlow(): // it has seen only the end of a wait, so it watches the next one
-		w.watchNext(s, time.Now().Add(nextCommitTime))
+	case w.repeatsLeft > 0 && w.wasSlow(): // it has seen only the end of a wait, so it watches the next one
+		if w.commitsAgainSoon(s) { // the age of such a statement says nothing about its commits
+			w.watchNext(s, time.Time{}, 0)
+		} else {
+			w.watchNext(s, time.Now().Add(nextCommitTime), w.repeatsLeft-1)
+		}
 	case w.began.Before(w.nextBy):
-		w.watchNext(s, w.nextBy)
+		w.watchNext(s, w.nextBy, w.repeatsLeft)
 	default:
 		w.isOpen = false
 	}
 }
 
-// nextCommitTime is how long a client may take, after a slow commit, to begin the next one.
-const nextCommitTime = time.Second
+const (
+	// nextCommitTime is how long after a slow commit the next slow one may begin. A quick one may lie between them.
+	nextCommitTime = 2 * time.Second
+	// maxRepeats allows for two slow replicas, each of which ends one wait early when it gets a moment to work.
+	maxRepeats = 2
+)
 
-// watchNext begins again. If no commit waits now, it looks for one until a deadline.
-func (w *commitWatch) watchNext(s sample, by time.Time) {
+// commitsAgainSoon reports whether a statement of the first sample has come to its next commit within a second.
+func (w *commitWatch) commitsAgainSoon(s sample) bool {
+	return time.Since(w.began) < time.Second && slices.ContainsFunc(s.Waiting, func(now session) bool {
+		return isCommitting(now) && slices.ContainsFunc(w.first.Waiting, func(before session) bool {
+			return before.PID == now.PID && before.Since.Equal(now.Since)
+		})
+	})
+}
+
+// watchNext begins again. Until a deadline, it goes on to each further commit that waits.
+func (w *commitWatch) watchNext(s sample, by time.Time, repeatsLeft int) {
 	*w = *watchCommits(s)
-	w.mayRepeat = false
-	if !w.isOpen && !w.isFault {
-		w.isOpen, w.nextBy = true, by
-	}
+	w.isOpen, w.nextBy, w.repeatsLeft = !w.isFault, by, repeatsLeft
 }
 
 // isPending ignores replicas that work through a burst of WAL while no commit waits for them.

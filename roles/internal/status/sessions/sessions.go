@@ -138,7 +138,7 @@ func (s *Server) FindWaits(ctx context.Context) ([]runner.Finding, error) {
 
 // watch takes samples until both watches have a result, and returns the last one.
 //
-// Bounded: by twice pgcodes.LongWait, and nextCommitTime.
+// Bounded: by pgcodes.LongWait, to which each of maxRepeats adds as much and nextCommitTime.
 func (s *Server) watch(ctx context.Context, last sample, commits *commitWatch, stalls *stallWatch) (sample, error) {
 	const minPause, maxPause = 2 * time.Millisecond, 500 * time.Millisecond // most waits end within the first
 	for pause := minPause; commits.isOpen || stalls.isOpen(); pause = min(2*pause, maxPause) {

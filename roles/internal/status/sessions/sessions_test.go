@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/base/rounds"
 	"github.com/pgrun/pgrun/internal/fault"
 	"github.com/pgrun/pgrun/modules"
@@ -162,10 +163,24 @@ func TestCommits(t *testing.T) {
 		s.Sync.Flushed += uint64(n)
 		return s
 	}
+	// confirmAt is a client whose commits are confirmed at two moments, one by each replica, and then no more.
+	confirmAt := func(first, second time.Duration) func(time.Duration) sample {
+		return func(d time.Duration) sample {
+			confirmed := lists.Filter([]time.Duration{first, second}, func(at time.Duration) bool { return at <= d })
+			s := commitEvery(time.Second, time.Duration(len(confirmed))*time.Second)
+			if len(confirmed) > 0 && d-slices.Max(confirmed) < 600*time.Millisecond { // the client's pause
+				s.Waiting, s.Sync.Flushed = nil, s.Sync.Flushed-1
+			}
+			return s
+		}
+	}
 	for name, c := range map[string]struct {
 		sample func(time.Duration) sample
 		want   []string
 	}{
+		"the replicas confirm seconds apart":  {confirmAt(3*time.Second, 7*time.Second), []string{"db2 and db3"}},
+		"the replicas confirm a moment apart": {confirmAt(3*time.Second, 4*time.Second), []string{"db2 and db3"}},
+
 		"fast, in a long statement": {sample: func(d time.Duration) sample { return commitEvery(time.Millisecond, d) }},
 		"a burst without a commit": {sample: func(d time.Duration) sample {
 			return sample{Sync: newSync(quorum, uint64(d.Milliseconds()), 0)}
