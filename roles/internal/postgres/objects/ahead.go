@@ -2,6 +2,7 @@ package objects
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -29,13 +30,17 @@ func (w *Wanted) stepsInDatabases(t notifier, v *catalogCache) (steps []modules.
 	hasNoSteps := func(db Database) bool { return len(w.stepsInDatabase(t, v, db)) == 0 }
 	for group := range slices.Chunk(slices.DeleteFunc(withoutAbsent(w.Databases), hasNoSteps), perdatabase.Sessions) {
 		var ahead sync.Once
-		var passed []int // for each database; nil if its steps must find the error themselves
+		var found []outlook
 		for i, db := range group {
 			for n, step := range w.stepsInDatabase(t, v, db) {
 				find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-					ahead.Do(func() { passed = w.checkAhead(ctx, r, v, group) })
-					if passed != nil && n < passed[i] {
+					ahead.Do(func() { found = w.checkAhead(ctx, r, v, group) })
+					switch {
+					case found == nil:
+					case n < found[i].passed:
 						return nil, nil
+					case n == found[i].passed && found[i].failure != nil:
+						return nil, found[i].failure
 					}
 					return step.Check(ctx, r)
 				}
@@ -49,8 +54,14 @@ func (w *Wanted) stepsInDatabases(t notifier, v *catalogCache) (steps []modules.
 // aheadTimeout leaves a database that is slow or locked to its own steps, each of which has its own timeout.
 const aheadTimeout = 5 * time.Second
 
-// checkAhead returns for each database how many of its first steps have nothing to change or report.
-func (w *Wanted) checkAhead(ctx context.Context, r modules.Reader, v *catalogCache, group []Database) []int {
+// outlook is what is known of a database's steps before they run.
+type outlook struct {
+	passed  int   // how many of the first have nothing to change or report
+	failure error // of the next one's query
+}
+
+// checkAhead returns an outlook for each database, or nil.
+func (w *Wanted) checkAhead(ctx context.Context, r modules.Reader, v *catalogCache, group []Database) []outlook {
 	if len(group) == 1 {
 		return nil
 	}
@@ -59,15 +70,25 @@ func (w *Wanted) checkAhead(ctx context.Context, r modules.Reader, v *catalogCac
 	if _, err := v.readCluster(ctx, r); err != nil { // from here on, the checks only read the cache
 		return nil
 	}
-	passed, _ := perdatabase.Map(ctx, group, func(ctx context.Context, db Database) (count int, _ error) {
+	found, _ := perdatabase.Map(ctx, group, func(ctx context.Context, db Database) (o outlook, _ error) {
 		var muted mutedNotifier
 		for _, step := range w.stepsInDatabase(&muted, v, db) {
-			if change, err := step.Check(ctx, r); change != nil || err != nil || muted.hasNews {
+			change, err := step.Check(ctx, r)
+			if isFailedStatement(err) && ctx.Err() == nil { // otherwise the search for a lock may have been cut short
+				o.failure = err
+			}
+			if change != nil || err != nil || muted.hasNews {
 				break
 			}
-			count++
+			o.passed++
 		}
-		return count, nil
+		return o, nil
 	})
-	return passed
+	return found
+}
+
+func isFailedStatement(err error) bool {
+	const scriptError = 3 // psql's exit code
+	exit, hasExited := errors.AsType[*modules.ExitError](err)
+	return hasExited && exit.Code == scriptError
 }
