@@ -51,6 +51,29 @@ func Map[Database, Result any](ctx context.Context, databases []Database,
 	return results, nil
 }
 
+// Outcome is what a visit has returned.
+type Outcome[Result any] struct {
+	Result Result
+	Err    error
+}
+
+// Try is like Map, but goes on after an error. It fails only if ctx ends.
+func Try[Database, Result any](ctx context.Context, databases []Database,
+	visit func(context.Context, Database) (Result, error),
+) ([]Outcome[Result], error) {
+	try := func(ctx context.Context, database Database) (o Outcome[Result], _ error) {
+		o.Result, o.Err = visit(ctx, database)
+		return o, nil
+	}
+	outcomes, err := Map(ctx, databases, try)
+	for i, o := range outcomes {
+		if isConnectionFailure(o.Err) {
+			outcomes[i], _ = try(ctx, databases[i])
+		}
+	}
+	return outcomes, err
+}
+
 func isConnectionFailure(err error) bool {
 	const tooManyConnections, badConnection = "53300", 2 // a SQLSTATE, and psql's exit code
 	if refusal, isRefused := errors.AsType[*pgclient.ServerError](err); isRefused {

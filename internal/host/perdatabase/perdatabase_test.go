@@ -61,3 +61,18 @@ func TestServerWithoutConnectionsIsAnError(t *testing.T) {
 		t.Errorf("%v: %v", results, err)
 	}
 }
+
+func TestTryGoesOnAfterAnErrorWithOneConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		databases := []int{1, -1, 3, 4, 5}
+		outcomes, err := Try(t.Context(), databases, (&server{slots: 1}).double)
+		if err != nil || len(outcomes) != len(databases) {
+			t.Fatalf("%v: %v", outcomes, err)
+		}
+		for i, o := range outcomes {
+			if fails := databases[i] < 0; fails != (o.Err != nil) || !fails && o.Result != 2*databases[i] {
+				t.Errorf("database %d: %+v", databases[i], o)
+			}
+		}
+	})
+}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/pgrun/pgrun/internal/base/lists"
 	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/host/perdatabase"
 	"github.com/pgrun/pgrun/internal/hostcmd/reindex"
@@ -86,29 +87,33 @@ type check struct {
 
 // checkDatabases fails only if ctx ends.
 func checkDatabases(ctx context.Context, h modules.Host, databases []batch.Database) ([]check, error) {
-	checks, err := perdatabase.Map(ctx, databases, func(ctx context.Context, d batch.Database) (check, error) {
-		indexes, err := batch.Query[[]batch.OID](ctx, h, d, listIndexes, nil)
-		return check{database: d, indexes: indexes, unchecked: err}, nil
+	listed, err := perdatabase.Try(ctx, databases, func(ctx context.Context, d batch.Database) ([]batch.OID, error) {
+		return batch.Query[[]batch.OID](ctx, h, d, listIndexes, nil)
 	})
 	if err != nil {
 		return nil, err
 	}
 	var done atomic.Int64
 	var total int64
-	for _, c := range checks {
-		total += int64(len(c.indexes))
+	checks := make([]check, len(listed))
+	for i, l := range listed {
+		checks[i] = check{database: databases[i], indexes: l.Result, unchecked: l.Err}
+		total += int64(len(l.Result))
 	}
 	activity := pggauge.Activity{
 		What: "amcheck", Unit: "indexes", Roles: []string{pgusers.Superuser},
 		Count: func(context.Context) (int64, int64) { return done.Load(), total },
 	}
-	return perdatabase.Map(ctx, checks, func(ctx context.Context, c check) (check, error) {
+	outcomes, err := perdatabase.Try(ctx, checks, func(ctx context.Context, c check) (check, error) {
 		err := activity.Watch(ctx, h, func(ctx context.Context) error { return c.checkAll(ctx, h, &done) })
-		c.unchecked = cmp.Or(c.unchecked, err)
 		// A small database is done before the first reading, and there may be thousands.
 		gauge.Report(ctx, gauge.Reading{What: activity.What, Unit: activity.Unit, Done: done.Load(), Total: total})
-		return c, nil
+		return c, err
 	})
+	return lists.Map(outcomes, func(o perdatabase.Outcome[check]) check {
+		o.Result.unchecked = cmp.Or(o.Result.unchecked, o.Err)
+		return o.Result
+	}), err
 }
 
 // warnOfRejected returns why some index was not checked.

@@ -64,17 +64,18 @@ type analysis struct {
 
 // run fails only if ctx ends: after a failure in one database, the others still need their statistics.
 func (p pass) run(ctx context.Context, h modules.Host, databases []batch.Database, sessions int) ([]*analysis, error) {
-	analyses, err := perdatabase.Map(ctx, databases, func(ctx context.Context, d batch.Database) (*analysis, error) {
-		tables, err := batch.Query[[]batch.OID](ctx, h, d, listTables, map[string]string{"full": fmt.Sprint(p == fullPass)})
-		return &analysis{database: d, tables: tables, failed: map[batch.OID]batch.Failure{}, err: err}, nil
+	listed, err := perdatabase.Try(ctx, databases, func(ctx context.Context, d batch.Database) ([]batch.OID, error) {
+		return batch.Query[[]batch.OID](ctx, h, d, listTables, map[string]string{"full": fmt.Sprint(p == fullPass)})
 	})
 	if err != nil {
 		return nil, err
 	}
 	var done atomic.Int64
 	var total int64
-	for _, a := range analyses {
-		total += int64(len(a.tables))
+	analyses := make([]*analysis, len(listed))
+	for i, l := range listed {
+		analyses[i] = &analysis{database: databases[i], tables: l.Result, failed: map[batch.OID]batch.Failure{}, err: l.Err}
+		total += int64(len(l.Result))
 	}
 	setup, activity := analyzeSettings, pggauge.Activity{
 		What: "ANALYZE", Unit: "tables", Roles: []string{pgusers.Superuser},

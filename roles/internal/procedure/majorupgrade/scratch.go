@@ -91,22 +91,19 @@ func (j *job) tryMaintenance(ctx context.Context, h modules.Host) error {
 		if err != nil {
 			j.Warn("the rehearsal could not try ANALYZE, REINDEX and REFRESH: %v", err)
 		}
-		type trial struct {
-			defects []searchpath.Defect
-			err     error
-		}
-		trials, err := perdatabase.Map(ctx, databases, func(ctx context.Context, d batch.Database) (t trial, _ error) {
-			t.err = pggauge.WatchSessions(ctx, h, "test of the database "+d.Name, func(ctx context.Context) (err error) {
-				t.defects, err = searchpath.Rehearse(ctx, h, d, j.serverSearchPath())
+		rehearse := func(ctx context.Context, d batch.Database) (defects []searchpath.Defect, err error) {
+			err = pggauge.WatchSessions(ctx, h, "test of the database "+d.Name, func(ctx context.Context) (err error) {
+				defects, err = searchpath.Rehearse(ctx, h, d, j.serverSearchPath())
 				return err
 			})
-			return t, nil
-		})
+			return defects, err
+		}
+		trials, err := perdatabase.Try(ctx, databases, rehearse)
 		for i, t := range trials {
-			if t.err != nil {
-				j.Warn("the rehearsal could not try ANALYZE, REINDEX and REFRESH in the database %s: %v", databases[i].Name, t.err)
+			if t.Err != nil {
+				j.Warn("the rehearsal could not try ANALYZE, REINDEX and REFRESH in the database %s: %v", databases[i].Name, t.Err)
 			}
-			j.warnOfDefects(databases[i].Name, t.defects)
+			j.warnOfDefects(databases[i].Name, t.Result)
 		}
 		return err
 	}, "-c fsync=off -c autovacuum=off")
