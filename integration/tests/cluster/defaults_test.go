@@ -36,6 +36,7 @@ func TestSafeDefaults(t *testing.T) {
 		{"unlogged tables", keepUnloggedRows},
 		{"backups", keepLastGoodBackup},
 		{"a former primary", keepFormerPrimary},
+		{"closed databases", keepUnloggedOfClosedDatabases},
 	} {
 		t.Run(step.name, func(t *testing.T) {
 			c.AwaitMembers(t, time.Minute)
@@ -158,6 +159,22 @@ func keepUnloggedRows(t *testing.T, c *harness.Cluster) {
 	if r := runOn(t, c, "switchover.yml").Want(t, 0); strings.Contains(r.Output(), "unlogged") {
 		t.Errorf("an expendable table is warned of:\n%s", r.Output())
 	}
+}
+
+// keepUnloggedOfClosedDatabases has tables that no query can list. An empty one, whose index has a page, does not count.
+func keepUnloggedOfClosedDatabases(t *testing.T, c *harness.Cluster) {
+	harness.Exec(t, c.Leader(t), "runuser", "-u", "postgres", "--", "psql", "-v", "ON_ERROR_STOP=1",
+		"-c", "SET allow_in_place_tablespaces = on", "-c", "CREATE TABLESPACE aside LOCATION ''",
+		"-c", "CREATE DATABASE filled", "-c", "CREATE DATABASE spaced", "-c", "CREATE DATABASE unused",
+		"-c", `\c filled`, "-c", "CREATE UNLOGGED TABLE cache AS SELECT 1",
+		"-c", `\c spaced`, "-c", "CREATE UNLOGGED TABLE cache TABLESPACE aside AS SELECT 1",
+		"-c", `\c unused`, "-c", "CREATE UNLOGGED TABLE cache (id serial PRIMARY KEY, note text)",
+		"-c", `\c postgres`, "-c", "ALTER DATABASE filled ALLOW_CONNECTIONS false",
+		"-c", "ALTER DATABASE spaced ALLOW_CONNECTIONS false", "-c", "ALTER DATABASE unused ALLOW_CONNECTIONS false")
+	const advised = `lose_unlogged: ["app.public.carts","filled.*","spaced.*"]`
+	t.Log(runOn(t, c, "switchover.yml").Want(t, harness.ExitRefused).WantMentions(t, advised).Output())
+	c.RewriteInventory(t, "lose_unlogged: [app.public.carts]", advised)
+	runOn(t, c, "switchover.yml").Want(t, 0)
 }
 
 func keepLastGoodBackup(t *testing.T, c *harness.Cluster) {

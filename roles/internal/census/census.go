@@ -41,7 +41,7 @@ type Census struct {
 	Format release.Format `json:"format"`
 }
 
-// Database describes a database and its content. Content is empty unless IsRead.
+// Database describes a database and its content. Unless IsRead, Content has at most unnamedTables.
 type Database struct {
 	Name              string   `json:"name"`
 	Owner             string   `json:"owner"`

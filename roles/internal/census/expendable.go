@@ -29,7 +29,7 @@ func (e Expendable) RefuseOthers(c *Census, cause string) error {
 	for _, d := range c.Databases {
 		for _, u := range d.Unlogged {
 			if u.HasData && !e.includes(d.Name, u.Name) {
-				labels = append(labels, Object{Database: d.Name, Name: u.Name}.Label())
+				labels = append(labels, u.labelIn(d.Name))
 				entries = append(entries, d.Name+"."+u.Name)
 			}
 		}

@@ -89,7 +89,7 @@ func (c *Census) UnloggedWithData() (labels []string) {
 	for _, d := range c.Databases {
 		for _, u := range d.Unlogged {
 			if u.HasData {
-				labels = append(labels, Object{Database: d.Name, Name: u.Name}.Label())
+				labels = append(labels, u.labelIn(d.Name))
 			}
 		}
 	}

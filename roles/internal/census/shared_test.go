@@ -1,15 +1,16 @@
 package census_test
 
 import (
-	"context"
 	"encoding/json"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/census"
+	"github.com/pgrun/pgrun/roles/postgres"
 )
 
 // loadRecorded returns the census of a real server: "15" before pg_upgrade, or "17" right after it.
@@ -135,22 +136,24 @@ func TestACensusOfRelease040StillCompares(t *testing.T) {
 func TestTakeFollowsTheServersLayout(t *testing.T) {
 	var shared string
 	var connected []string
-	c, err := census.TakeWatched(t.Context(), fake.New(), func(_ context.Context, database, script string,
-	) ([]byte, error) {
+	h := fake.New()
+	h.Answer(func(psql modules.Command) (string, error) {
+		script := string(psql.Stdin)
 		switch {
 		case strings.Contains(script, "'census', 'cluster'"):
-			return []byte(`{"databases": [{"name": "caf` + "\xe9" + `", "allows_connections": true}]}`), nil
+			return `{"databases": [{"name": "caf` + "\xe9" + `", "allows_connections": true}]}`, nil
 		case strings.Contains(script, "'census', 'content'"):
-			connected = append(connected, database)
-			return []byte("{}"), nil
+			connected = psql.Argv
+			return "{}", nil
 		case strings.Contains(script, "'census', 'restricted'"):
-			return []byte(`{"layouts": [{"name": "pg_future", "keys": [["oid"], ["owner"]], "columns": [
+			return `{"layouts": [{"name": "pg_future", "keys": [["oid"], ["owner"]], "columns": [
 {"name": "oid", "type": "oid"}, {"name": "owner", "type": "oid", "references": "pg_authid"},
-{"name": "gift", "type": "int4"}, {"name": "frozen", "type": "xid"}, {"name": "password", "type": "text"}]}]}`), nil
+{"name": "gift", "type": "int4"}, {"name": "frozen", "type": "xid"}, {"name": "password", "type": "text"}]}]}`, nil
 		}
 		shared = script
-		return []byte(`{"shared": {"pg_future": {"key": ["owner"]}}}`), nil
-	})
+		return `{"shared": {"pg_future": {"key": ["owner"]}}}`, nil
+	}, "/bin15/psql")
+	c, err := census.Take(t.Context(), h, postgres.Server{Bin: "/bin15"})
 	must(t, err)
 	for part, want := range map[string]bool{
 		"'key', '{owner}'": true, "'secret', '{password}'": true, `concat("gift")`: true, `'pg_authid'`: true,
@@ -160,7 +163,7 @@ func TestTakeFollowsTheServersLayout(t *testing.T) {
 			t.Errorf("%s should be there (%t) in\n%s", part, want, shared)
 		}
 	}
-	if len(c.Shared) != 1 || c.Databases[0].IsRead() || !slices.Equal(connected, []string{"caf\xe9"}) {
+	if len(c.Shared) != 1 || !slices.Contains(connected, "dbname='caf\xe9'") {
 		t.Errorf("%+v after connecting to %q", c, connected)
 	}
 }

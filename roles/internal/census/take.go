@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -19,32 +18,26 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Query runs a script in a database, and returns psql's output. It is called concurrently. To go on without the content
-// of a database that it cannot read, it returns {}: that content is then unknown.
+// Query runs a script in a database, and returns psql's output. It is called concurrently.
 type Query func(ctx context.Context, database, script string) ([]byte, error)
 
-const unreadOutput = "{}"
+// Excuse reports whether a census goes on without the content of a database that psql has failed to read.
+type Excuse func(database string, failure *modules.ExitError) bool
 
-// Take returns a snapshot of the catalogs of a server on this host. The server may be a replica.
+func excuseNone(string, *modules.ExitError) bool { return false }
+
+// Take returns a snapshot of the catalogs of a server on this host. The server may be a replica. It goes on while its
+// sessions work.
 func Take(ctx context.Context, r modules.Reader, server postgres.Server) (*Census, error) {
-	return TakeWatched(ctx, r, func(ctx context.Context, database, script string) ([]byte, error) {
-		return server.Read(ctx, r, database, script, nil)
-	})
+	return TakeExcusing(ctx, r, server, excuseNone)
 }
 
 // TakeReadable is like Take, but goes on without the content of a database that cannot be read, and warns.
 func TakeReadable(ctx context.Context, t *runner.Target, r modules.Reader, server postgres.Server) (*Census, error) {
-	var mu sync.Mutex
-	return TakeWatched(ctx, r, func(ctx context.Context, database, script string) ([]byte, error) {
-		output, err := server.Read(ctx, r, database, script, nil)
-		if _, failed := errors.AsType[*modules.ExitError](err); !failed || script != readContent {
-			return output, err
-		}
-		mu.Lock()
-		defer mu.Unlock()
+	return TakeExcusing(ctx, r, server, func(database string, failure *modules.ExitError) bool {
 		t.Warn("the database %s cannot be read, so its subscriptions, publications and unlogged tables are unknown: %v",
-			database, err)
-		return []byte(unreadOutput), nil
+			database, failure)
+		return true
 	})
 }
 
@@ -56,34 +49,40 @@ type tally struct{ done, total atomic.Int64 }
 
 func (t *tally) read(context.Context) (done, total int64) { return t.done.Load(), t.total.Load() }
 
-// TakeWatched is like Take, with its own way to query this host's server. It goes on while its sessions work.
-func TakeWatched(ctx context.Context, r modules.Reader, query Query) (c *Census, err error) {
+// TakeExcusing is like Take, but marks the databases that excuse accepts as unread.
+func TakeExcusing(ctx context.Context, r modules.Reader, server postgres.Server, excuse Excuse) (c *Census, err error) {
+	query := func(ctx context.Context, database, script string) ([]byte, error) {
+		return server.Read(ctx, r, database, script, nil)
+	}
 	var count tally
 	activity := pggauge.Activity{
 		What: "catalog snapshot", Unit: "databases", Count: count.read, Roles: []string{pgusers.Superuser},
 		Timeout: standstill,
 	}
 	err = activity.Watch(ctx, r, func(ctx context.Context) (err error) {
-		c, err = takeAll(ctx, query, &count)
+		c, err = takeAll(ctx, query, excuse, &count)
 		return err
 	})
 	return c, err
 }
 
-func takeAll(ctx context.Context, query Query, count *tally) (*Census, error) {
-	c, err := takePublic(ctx, query, count)
+func takeAll(ctx context.Context, query Query, excuse Excuse, count *tally) (*Census, error) {
+	c, err := takePublic(ctx, query, excuse, count)
 	if err != nil {
 		return nil, err
 	}
 	var more restrictedData
-	if _, err := queryJSON(ctx, query, "postgres", readRestricted, &more); err != nil {
+	if err := queryJSON(ctx, query, "postgres", readRestricted, &more); err != nil {
 		return nil, err
 	}
 	more.addTo(c)
+	if err := c.findUnloggedOfClosed(ctx, query); err != nil {
+		return nil, err
+	}
 	if len(more.Layouts) == 0 {
 		return c, nil
 	}
-	if _, err := queryJSON(ctx, query, "postgres", buildSharedQuery(more.Layouts), c); err != nil {
+	if err := queryJSON(ctx, query, "postgres", buildSharedQuery(more.Layouts), c); err != nil {
 		return nil, err
 	}
 	return c, nil
@@ -115,15 +114,15 @@ func TakeUnprivileged(ctx context.Context, query Query, observe func(context.Con
 		return reading, nil
 	}
 	err = gauge.Watch(ctx, standstill, read, func(ctx context.Context) (err error) {
-		c, err = takePublic(ctx, query, &count)
+		c, err = takePublic(ctx, query, excuseNone, &count)
 		return err
 	})
 	return c, pggauge.AddCause(err, func() string { return cause })
 }
 
-func takePublic(ctx context.Context, query Query, count *tally) (*Census, error) {
+func takePublic(ctx context.Context, query Query, excuse Excuse, count *tally) (*Census, error) {
 	c := &Census{}
-	if _, err := queryJSON(ctx, query, "postgres", readCluster, c); err != nil {
+	if err := queryJSON(ctx, query, "postgres", readCluster, c); err != nil {
 		return nil, err
 	}
 	for _, d := range c.Databases {
@@ -131,33 +130,43 @@ func takePublic(ctx context.Context, query Query, count *tally) (*Census, error)
 			count.total.Add(1)
 		}
 	}
-	var err error
-	c.Databases, err = perdatabase.Map(ctx, c.Databases, func(ctx context.Context, d Database) (_ Database, err error) {
+	outcomes, err := perdatabase.Try(ctx, c.Databases, func(ctx context.Context, d Database) (_ Content, err error) {
 		if !d.AcceptsConnections() {
-			return d, nil
+			return d.Content, nil
 		}
-		if d.IsUnread, err = queryJSON(ctx, query, d.Name, readContent, &d.Content); err == nil {
+		if err = queryJSON(ctx, query, d.Name, readContent, &d.Content); err == nil {
 			count.done.Add(1)
 		}
-		return d, err
+		return d.Content, err
 	})
 	if err != nil {
 		return nil, err
 	}
+	for i, o := range outcomes {
+		d := &c.Databases[i]
+		switch exit, hasFailed := errors.AsType[*modules.ExitError](o.Err); {
+		case o.Err == nil:
+			d.Content = o.Result
+		case hasFailed && excuse(d.Name, exit):
+			d.IsUnread = true
+		default:
+			return nil, o.Err
+		}
+	}
 	return c, nil
 }
 
-func queryJSON[Part Census | Content | restrictedData](ctx context.Context, query Query, database, script string,
-	into *Part,
-) (isUnread bool, err error) {
+func queryJSON[Part Census | Content | restrictedData | closedData](ctx context.Context, query Query,
+	database, script string, into *Part,
+) error {
 	output, err := query(ctx, pgtext.Unescape(database), script)
 	if err != nil {
-		return false, fmt.Errorf("cannot read the catalogs of the database %s: %w", database, err)
+		return fmt.Errorf("cannot read the catalogs of the database %s: %w", database, err)
 	}
 	if err := json.Unmarshal(pgtext.Escape(output), into); err != nil {
-		return false, fmt.Errorf("cannot read the catalogs of the database %s: psql printed no JSON: %w", database, err)
+		return fmt.Errorf("cannot read the catalogs of the database %s: psql printed no JSON: %w", database, err)
 	}
-	return string(output) == unreadOutput, nil
+	return nil
 }
 
 // restrictedData is what only a superuser may read.

@@ -17,14 +17,11 @@ func Answer(c *census.Census, psql modules.Command) (stdout string, isCensus boo
 	switch script := string(psql.Stdin); {
 	case strings.Contains(script, "'census', 'cluster'"):
 		output, _ = json.Marshal(c)
-	case strings.Contains(script, "'census', 'restricted'"):
+	case strings.Contains(script, "'census', 'restricted'"), strings.Contains(script, "'census', 'closed'"):
 		output = []byte("{}") // the first response already has everything
 	case strings.Contains(script, "'census', 'content'"):
 		for _, d := range c.Databases {
 			if slices.ContainsFunc(psql.Argv, func(arg string) bool { return strings.HasSuffix(arg, "dbname='"+d.Name+"'") }) {
-				if d.IsUnread {
-					return "{}", true
-				}
 				d.Libraries = append([]string{}, d.Libraries...) // the query never returns null for them
 				output, _ = json.Marshal(d.Content)
 			}

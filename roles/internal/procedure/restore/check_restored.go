@@ -3,12 +3,10 @@ package restore
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/pgrun/pgrun/advice"
@@ -73,26 +71,18 @@ func filterUnseen[T comparable](list []T, seen map[T]bool) (fresh []T) {
 // contents and the faults that it found.
 func (j *job) checkRestoredData(ctx context.Context, h modules.Host) (restored *census.Census, faults []string,
 	err error) {
-	server := j.serverIn(j.restoredDir())
-	var mu sync.Mutex
-	restored, err = census.TakeWatched(ctx, h, func(ctx context.Context, database, script string) ([]byte, error) {
-		output, err := server.Read(ctx, h, database, script, nil)
-		if err == nil {
-			return output, nil
+	excuse := func(database string, failure *modules.ExitError) bool {
+		if database == "postgres" {
+			return false
 		}
-		exit, failed := errors.AsType[*modules.ExitError](err)
-		if !failed || database == "postgres" {
-			return nil, err
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		if reason := strings.TrimSpace(exit.Stderr); strings.Contains(reason, "setlocale") {
+		if reason := strings.TrimSpace(failure.Stderr); strings.Contains(reason, "setlocale") {
 			j.Warn("cannot check the files that the database %s needs: its locale has not been generated yet", database)
 		} else {
 			faults = append(faults, fmt.Sprintf("the database %s cannot be read: %s", database, reason))
 		}
-		return []byte("{}"), nil
-	})
+		return true
+	}
+	restored, err = census.TakeExcusing(ctx, h, j.serverIn(j.restoredDir()), excuse)
 	if err != nil {
 		return nil, nil, err
 	}
