@@ -56,9 +56,12 @@ func standbyBootsFirst(t *testing.T, a *awslab.Account) {
 	a.LaunchMembers(t, a.Spec("db3", awslab.Frankfurt, awslab.Server), a.Spec("db4", awslab.Frankfurt, "postgres"),
 		a.Spec("lb2", awslab.Frankfurt, "balancers"))
 	awslab.AwaitWaitingLog(t, a.Members["db3"], awslab.ClusterName)
-	a.LaunchMembers(t, a.Spec("db1", awslab.Ireland, awslab.Server), a.Spec("db2", awslab.Ireland, "postgres"),
-		a.Spec("lb1", awslab.Ireland, "balancers"))
+	a.LaunchMembers(t, a.Spec("db1", awslab.Ireland, awslab.Server))
+	// This run knows only db1, and db2 may become the leader.
+	awslab.AwaitWaitingLog(t, a.Members["db3"], "responds as the primary")
+	a.LaunchMembers(t, a.Spec("db2", awslab.Ireland, "postgres"), a.Spec("lb1", awslab.Ireland, "balancers"))
 	a.AwaitFirstWrite(t, "lb1", 10*time.Minute)
+	t.Logf("%s is the leader", a.ClusterIn(awslab.Ireland).Leader(t).Name)
 	a.AwaitBoot(t, 10*time.Minute)
 	a.ClusterIn(awslab.Ireland).AwaitMembers(t, time.Minute)
 	asRegions(a).AwaitStandbyLeader(t, awsStandby)

@@ -175,8 +175,12 @@ func (g Follower) awaitSource(ctx context.Context, t *runner.Target) error {
 		return g.CheckForeign(ctx, t)
 	}
 	met := func(ctx context.Context, r modules.Reader) (string, error) {
-		writer, writes := rest.OtherSide(ctx, r, t.View).Writer()
+		others := rest.OtherSide(ctx, r, t.View)
+		writer, writes := others.Writer()
 		switch {
+		case t.Unattended && areAllReplicas(others, t.View): // only the next run lists the instances again
+			return "", modules.Hopeless(fmt.Errorf("the members of %s that EC2 had listed when this run began are all "+
+				"replicas. The next run looks for the leader again", PartnerName(t.View)))
 		case !writes:
 			return "none of its members responds as the primary: run site.yml on its hosts too, and check that " +
 				"patroni.rest_port and postgres.port are open between the two clusters", nil
@@ -188,6 +192,12 @@ func (g Follower) awaitSource(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, modules.Until{Name: PartnerName(t.View) + " is ready for its standby", Met: met,
 		Every:    time.Second,
 		Deadline: 2 * t.Patience})
+}
+
+// areAllReplicas reports whether every member of the other cluster that the inventory has runs as a replica.
+func areAllReplicas(others rest.Answers, v *runner.View) bool {
+	_, mayLead := others.Find(func(reply rest.Told) bool { return !reply.Node.Up() || reply.Node.HoldsLock() })
+	return !mayLead && len(others) == len(v.Partner().Group("postgres"))
 }
 
 // AwaitCopy waits while the first member of a standby cluster clones the source. Until then there is no leader.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
@@ -74,6 +75,34 @@ func TestSeed(t *testing.T) {
 				}
 				if got := w.member(c.host).side.readRecord(); got.Standby() != c.isStandby {
 					t.Errorf("etcd has %+v", got)
+				}
+			})
+		})
+	}
+}
+
+func TestInstanceDoesNotWaitForALeaderThatItsInventoryLacks(t *testing.T) {
+	for name, c := range map[string]struct{ isUnattended, isLeaderListed, waits bool }{
+		"an instance":             {isUnattended: true},
+		"a leader that is silent": {isUnattended: true, isLeaderListed: true, waits: true},
+		"an operator's run":       {waits: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				w.replaceHosts(w.milan)
+				all := w.members
+				w.member("db1").hasPatroni = false
+				if !c.isLeaderListed {
+					w.members = all[1:]
+				}
+				in := w.newInventory(w.milan)
+				w.members = all
+				in.Unattended = c.isUnattended
+				target, _ := in.Target(t, "db4", "patroni", w.member("db4").Host, false)
+				began := time.Now()
+				err := bareFollower().Seed(t.Context(), target)
+				if took := time.Since(began); err == nil || (took >= target.Patience) != c.waits {
+					t.Errorf("after %s: %v", took, err)
 				}
 			})
 		})
