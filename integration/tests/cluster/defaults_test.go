@@ -163,8 +163,11 @@ func keepUnloggedRows(t *testing.T, c *harness.Cluster) {
 
 // keepUnloggedOfClosedDatabases has tables that no query can list. An empty one, whose index has a page, does not count.
 func keepUnloggedOfClosedDatabases(t *testing.T, c *harness.Cluster) {
+	for _, h := range c.Databases() {
+		harness.Exec(t, h, "install", "-d", "-o", "postgres", "-m", "700", "/srv/aside")
+	}
 	harness.Exec(t, c.Leader(t), "runuser", "-u", "postgres", "--", "psql", "-v", "ON_ERROR_STOP=1",
-		"-c", "SET allow_in_place_tablespaces = on", "-c", "CREATE TABLESPACE aside LOCATION ''",
+		"-c", "CREATE TABLESPACE aside LOCATION '/srv/aside'",
 		"-c", "CREATE DATABASE filled", "-c", "CREATE DATABASE spaced", "-c", "CREATE DATABASE unused",
 		"-c", `\c filled`, "-c", "CREATE UNLOGGED TABLE cache AS SELECT 1",
 		"-c", `\c spaced`, "-c", "CREATE UNLOGGED TABLE cache TABLESPACE aside AS SELECT 1",
