@@ -63,7 +63,8 @@ func (w *Traffic) AwaitWrites(t *testing.T, within time.Duration) {
 	ctx, cancel := context.WithTimeout(t.Context(), Deadline(within))
 	defer cancel()
 	if err := w.Flows(ctx); err != nil {
-		t.Fatalf("timed out after %s: %v", Deadline(within), err)
+		w.Stop() // only then may the ledger be read
+		t.Fatalf("timed out after %s: %v; the last error was: %v", Deadline(within), err, w.Ledger.Last)
 	}
 }
 
