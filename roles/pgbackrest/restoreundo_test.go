@@ -249,3 +249,15 @@ func TestUndoStartsAllMembers(t *testing.T) {
 		})
 	}
 }
+
+// A restore that resumes a half rollback may find no server running that could tell the roles again.
+func TestSavedRolesLastUntilTheRollbackEnds(t *testing.T) {
+	const saved = restoredData + ".roles"
+	r := newRestoreHost(t, anHourAgo())
+	if err := r.runActions("prepare", "undo"); err != nil || r.Content(saved) == "" {
+		t.Fatalf("after the first step, the roles are %q: %v", r.Content(saved), err)
+	}
+	if err := r.runActions("forget-restore"); err != nil || r.Content(saved) != "" {
+		t.Errorf("after the last step, the roles are %q: %v", r.Content(saved), err)
+	}
+}

@@ -263,13 +263,20 @@ func CloseProcedure(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, deletePlan(t))
 }
 
-// removeMarkers removes this restore's progress markers and censuses (summaries of the databases' contents). The
-// markers "replica" and "copied" go first, because the later ones are invalid without them. A unit would create
-// its marker again, so the units stop before.
+// removeMarkers removes all that a restore has recorded on this host.
 func (j *job) removeMarkers() []modules.Module {
+	return append(j.removeProgress(), removeMarker(j.markerPath(rolesMarker)))
+}
+
+// removeProgress removes this restore's progress markers and censuses (summaries of the databases' contents). It keeps
+// the saved roles, since the restore can still be resumed, and the old data's server may not run to tell them again.
+//
+// The markers "replica" and "copied" go first, because the later ones are invalid without them. A unit would create
+// its marker again, so the units stop before.
+func (j *job) removeProgress() []modules.Module {
 	marks := []modules.Module{j.stopUnitsStep()}
 	for _, stage := range []string{
-		replicaMarker, verifiedMarker, forkedMarker, forkedMarker + pendingSuffix, rolesMarker, rolesResultMarker,
+		replicaMarker, verifiedMarker, forkedMarker, forkedMarker + pendingSuffix, rolesResultMarker,
 		"copied", "replayed", "promoted", "get-wal", ownerStoppedMarker, clonedMarker, sourceMarker, promotingMarker,
 		caughtUpMarker, restorekit.ExtentMarker, "copied" + pendingSuffix, "replayed" + pendingSuffix,
 		caughtUpMarker + pendingSuffix,

@@ -93,7 +93,7 @@ func (j *job) removeStaleMarkers(ctx context.Context) ([]modules.Module, error) 
 			return nil, nil
 		}
 	}
-	return j.removeMarkers(), nil
+	return j.removeProgress(), nil
 }
 
 // createPlan records in etcd that this host runs the restore.

@@ -52,7 +52,7 @@ func Undo(ctx context.Context, t *runner.Target) error {
 	}
 	// Remove the markers so that a later restore does not reuse this data. Do it last: otherwise, after an interrupted
 	// undo, restore.yml would copy the data again and find the destination occupied.
-	return t.Ensure(ctx, append(back, j.removeMarkers()...)...)
+	return t.Ensure(ctx, append(back, j.removeProgress()...)...)
 }
 
 // StartFirstMember starts the member with the newest data first, since it has WAL that the others may lack.
