@@ -71,6 +71,11 @@ func followSlotAdvice(t *testing.T, r *regionlab.Regions) {
 	}
 	fixturelab.CommitPrepared(t, r.Host("db4"))
 	r.Site(t).Want(t, 0)
+	// The slot begins after that commit.
+	const drop = "{patroni: {slots: {outbox: {state: absent}}}}"
+	r.Run(t, "status").Want(t, 6).WantMentions(t, "slot-gap", drop)
+	r.Site(t, "-e", drop).Want(t, 0)
+	r.Site(t).Want(t, 0)
 	harness.Eventually(t, time.Minute, func(context.Context) error {
 		if status := r.Run(t, "status"); status.Code != 0 {
 			return errors.New(status.Output())
@@ -82,13 +87,17 @@ func followSlotAdvice(t *testing.T, r *regionlab.Regions) {
 func restorePrepared(t *testing.T, r *regionlab.Regions, target time.Time) {
 	primary := r.Host("db4")
 	harness.SQL(t, primary, "ALTER ROLE ALL SET lock_timeout = '12min'; ALTER ROLE analyst PASSWORD 'another'")
+	const readVerifier = "SELECT rolpassword FROM pg_authid WHERE rolname = 'analyst'"
+	present := harness.SQL(t, primary, readVerifier)
 	r.Sides["milan"].AwaitArchived(t, harness.SwitchWAL(t, primary))
 	restore := r.Args("restore.yml", "-l", "milan", "-e", "consent=milan", "-e", harness.TimeTarget(target))
 	killAt(t, "resume archiving begins", restore)
 	resumed := harness.Run(t, restore...)
 	t.Log(harness.Tail(resumed.Output(), 6000))
-	resumed.Want(t, 0).WantMentions(t, commitAdvice, "pg_db_role_setting for all roles differs",
-		"the role analyst differs in its rolpassword")
+	resumed.Want(t, 0).WantMentions(t, commitAdvice, "pg_db_role_setting for all roles differs")
+	if harness.SQL(t, primary, readVerifier) != present {
+		t.Error("analyst has the password of the target again")
+	}
 	for _, unwanted := range []string{"could not verify", "is missing", "cannot be read", "SCRAM-SHA-256$"} {
 		if strings.Contains(resumed.Output(), unwanted) {
 			t.Errorf("the output has %q", unwanted)
