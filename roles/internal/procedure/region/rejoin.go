@@ -72,11 +72,21 @@ func (j *job) needsRejoin(ctx context.Context) (bool, error) {
 		if err := modules.Pause(ctx, pause); err != nil {
 			return false, err
 		}
-		if !isStreaming(ctx, j, j.View) {
+		if !isStreaming(ctx, j, j.View) || j.hasStrandedReplica(ctx) {
 			return true, context.Cause(ctx)
 		}
 	}
 	return false, nil
+}
+
+// hasStrandedReplica reports whether a member runs on another timeline than the primary, and does not stream. After a
+// restore of the source, Patroni may rewind the standby leader, but not the replicas that follow it.
+func (j *job) hasStrandedReplica(ctx context.Context) bool {
+	primary, writes := rest.OtherSide(ctx, j, j.View).Writer()
+	_, isStranded := rest.OwnSide(ctx, j, j.View).Find(func(t rest.Told) bool {
+		return t.Node.Up() && t.Node.Replication != "streaming" && t.Node.Timeline != primary.Node.Timeline
+	})
+	return writes && isStranded
 }
 
 func (j *job) refuseWithoutPrimary(other partner.Side) error {

@@ -24,6 +24,21 @@ func TestRejoinOfAStandbyThatOnlyRetriesToStream(t *testing.T) {
 	}
 }
 
+// After a restore of the source, Patroni may rewind the standby leader, and leave its replicas ahead of the fork.
+func TestRejoinOfAStandbyWhoseReplicaIsOnAnAbandonedTimeline(t *testing.T) {
+	for promotions, isNeeded := range map[int]bool{0: false, 2: true} {
+		inWorld(t, func(t *testing.T, w *world) {
+			w.before = func(action string) bool { return action != regionstate.Verify }
+			w.member("db1").promotions, w.member("db4").promotions = promotions, promotions
+			w.member("db5").isStuck = true
+			w.runPlaybook(rejoin, "consent=milan").wantSuccess()
+			if log := w.member("db5").Log(); strings.Contains(log, "mv ") != isNeeded {
+				t.Errorf("%d timelines behind, its data should be set aside (%t):\n%s", promotions, isNeeded, log)
+			}
+		})
+	}
+}
+
 func TestRejoinKeepsAStandbyWhoseSourceFailsAfterTheCheck(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.before = func(action string) bool {

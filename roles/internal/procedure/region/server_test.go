@@ -43,6 +43,9 @@ type server struct {
 
 	isReached, hasPatroni, runs, isPrimary bool
 
+	isStuck    bool // it does not stream, although its cluster does
+	promotions int  // in its timeline's history
+
 	state    string // state of its data while it is stopped
 	stopped  int64  // its shutdown checkpoint
 	slots    []member.LiveSlot
@@ -208,9 +211,10 @@ func (m *server) nodeStatus() rest.Node {
 	if m.runs {
 		n.State = "running"
 	}
-	if m.isStreaming() {
+	if m.isStreaming() && !m.isStuck {
 		n.Replication = "streaming"
 	}
+	n.Timeline += m.promotions
 	return n
 }
 
