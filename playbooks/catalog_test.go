@@ -48,7 +48,8 @@ func builtInCatalog() Catalog {
 			one("pause"), {Name: "resume", OneByOne: true, Takes: []string{"force"}}, one("reinit"),
 			{Name: "switchover", OneByOne: true, Takes: []string{"to", "force", "reindex"}},
 			{Name: "check-rebuild", Takes: []string{"release", "reindex"}}, one("upgrade"), all("close"), all("prove"),
-			all("check-removal"), all("removable"), one("yield"), one("leave"), all("forget"), one("reread-etcd"),
+			all("check-name"), all("check-removal"),
+			all("removable"), one("yield"), one("leave"), all("forget"), one("reread-etcd"),
 		}},
 		{Name: "haproxy", Group: "balancers", Actions: []CatalogAction{all("ready"), all("download"), one("restart"), one("upgrade"), all("reload")}},
 	}

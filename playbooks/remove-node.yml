@@ -22,7 +22,7 @@
 - name: check the host's name, and that Patroni keeps etcd
   hosts: postgres
   tags: [etcd, patroni, pki]
-  roles: [{role: patroni, action: check-removal}]
+  roles: [{role: patroni, action: check-name}, {role: patroni, action: check-removal}]
 
 - name: check that it can leave Patroni # title: check that the host can leave Patroni
   hosts: postgres

@@ -58,6 +58,10 @@ const HoldLimit = 30 * time.Second
 // ErrNobodyHolds is returned by Target.Hold with --local, where no other host is reachable.
 var ErrNobodyHolds = errors.New("with --local no other host can be contacted")
 
+// ActionCheckName refuses the name of the host that a run removes. It is due where that name is unknown, and runs only
+// if no host of any cluster knows it.
+const ActionCheckName = "check-name"
+
 // ActionLeave takes the host that a run removes out of the group of the action's role.
 const ActionLeave = "leave"
 

@@ -45,7 +45,15 @@ func TestRemovalIsCheckedFirst(t *testing.T) {
 		}
 		in.Given = map[string]string{"host": c.host}
 		target, _ := in.Target(t, "db1", "patroni", m, false)
-		err := in.Action(t, "db1", "patroni", "check-removal").Do(t.Context(), target)
+		check := in.Action(t, "db1", "patroni", "check-name")
+		why, err := check.Due(t.Context(), target.Observer)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if why == "" {
+			check = in.Action(t, "db1", "patroni", "check-removal")
+		}
+		err = check.Do(t.Context(), target)
 		isRefused := runner.IsRefused(err) && strings.Contains(err.Error(), c.want)
 		if c.want == "" && err != nil || c.want != "" && !isRefused {
 			t.Errorf("%+v: %v", c, err)

@@ -40,6 +40,17 @@ func TestActionsAreGivenVariables(t *testing.T) {
 	}
 }
 
+func TestNameIsRefusedOnlyIfNobodyKnowsIt(t *testing.T) {
+	const play = "- {hosts: all, roles: [{role: thing, action: check-name}, {role: thing, action: remove}]}"
+	for name, isKnown := range map[string]bool{"db3": true, "known-to-db2": true, "typo": false} {
+		l := newLab(t)
+		summary, problems := l.run(threeHosts, play, withVariables("host="+name))
+		if problems != "" || summary.OK() != isKnown || (len(l.log) == 3) != isKnown {
+			t.Errorf("%s: %s %+v %v", name, problems, summary, l.log)
+		}
+	}
+}
+
 // The run continues without the host that is being removed, even in plays that need all their hosts. Any other missing
 // host stops it.
 func TestRemovedHostMayBeUnreachable(t *testing.T) {

@@ -135,7 +135,7 @@ func (r *run) runPart(ctx context.Context, play playbooks.Play, p playPart, host
 		r.stop()
 		return
 	}
-	if r.runRebootPart(ctx, play, p, hosts) {
+	if r.skipsNameCheck(ctx, play, p, hosts) || r.runRebootPart(ctx, play, p, hosts) {
 		return
 	}
 	if p.oneByOne {

@@ -1,11 +1,13 @@
 package control
 
 import (
+	"context"
 	"slices"
 
 	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/run/wire"
 	"github.com/pgrun/pgrun/internal/status/diagnosis"
+	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -26,6 +28,23 @@ func (r *run) skipRemovedHosts() {
 		r.mu.Unlock()
 		r.emitEvent(runner.Event{Event: runner.EventNote, Host: l.host, Why: "was removed earlier, and takes no part"})
 	}
+}
+
+// skipsNameCheck reports whether the part is platform.ActionCheckName, and must not run. A removal runs on all clusters
+// of the inventory, of which only one knows the host.
+func (r *run) skipsNameCheck(ctx context.Context, play playbooks.Play, p playPart, hosts []string) bool {
+	if p.action == nil || p.action.Name != platform.ActionCheckName {
+		return false
+	}
+	if r.plan.fleet.byName[r.plan.removedHost] != nil {
+		return true
+	}
+	surveys, ok := r.surveyHosts(ctx, play, p, r.activeLinks(hosts), false)
+	if !ok {
+		r.stop()
+		return true
+	}
+	return slices.ContainsFunc(surveys, func(s *wire.Surveyed) bool { return s.Why == "" })
 }
 
 // listRemovedHosts returns the hosts that `pgrun status` does not count as members, although the inventory has them.

@@ -126,6 +126,15 @@ func (s *section) Actions() []runner.Action {
 			return nil
 		},
 	}, {
+		Name: "check-name", Unanimous: true, Takes: []runner.Variable{{Name: "host", Departs: true}},
+		Due: func(_ context.Context, o *runner.Observer) (string, error) {
+			if o.Given["host"] == "known-to-"+o.Host.Name {
+				return "", nil
+			}
+			return "unknown", nil
+		},
+		Do: func(context.Context, *runner.Target) error { return runner.Refusing("no such host") },
+	}, {
 		Name: "join",
 		Do: func(_ context.Context, t *runner.Target) error {
 			s.lab().note(t.Host.Name + " joins")

@@ -59,6 +59,7 @@ func (p pair) consentToRemoval(t *testing.T) {
 	db3 := p.Host("db3")
 	p.answer(t, "staging", "reinit.yml -e host=db3 -l staging", 0)
 	harness.AwaitAnswer(t, db3, "app", "TABLE kept", "7")
+	harness.Run(t, p.args("remove-node.yml -e host=db33")...).Want(t, harness.ExitRefused).WantOutput(t, "no host db33")
 	p.answer(t, "orders", "remove-node.yml -e host=db3", harness.ExitBadInput)
 	harness.AwaitAnswer(t, db3, "app", "TABLE kept", "7")
 	p.answer(t, "staging", "remove-node.yml -e host=db3", 0)

@@ -18,9 +18,6 @@ func (r Removal) checkHost(ctx context.Context, t *runner.Target) error {
 	if !isRemaining(t.Observer) { // it may be broken, or have lost its keys for etcd in an earlier run
 		return nil
 	}
-	if err := r.checkKnown(ctx, t); err != nil {
-		return err
-	}
 	if err := refuseLastEndpoint(ctx, t.Observer); err != nil {
 		return err
 	}
@@ -30,34 +27,38 @@ func (r Removal) checkHost(ctx context.Context, t *runner.Target) error {
 	return r.refuseBusyPatroni(ctx, t.Observer)
 }
 
-// checkKnown refuses a name that the cluster has never had. Otherwise a typo would look like a finished removal, and
-// a script would go on to switch off a member.
-func (r Removal) checkKnown(ctx context.Context, t *runner.Target) error {
-	name, hosts := removevars.Departing(t.Observer), runner.Names(t.Peers())
-	if slices.Contains(hosts, name) {
-		return nil
+// explainUnknown returns a reason if the cluster has never had a host of that name.
+func (r Removal) explainUnknown(ctx context.Context, o *runner.Observer) (string, error) {
+	name := removevars.Departing(o)
+	if slices.Contains(runner.Names(o.Peers()), name) {
+		return "", nil
 	}
 	// The hosts of a dynamic inventory are not recorded, so a removed one cannot be told from a typo.
-	recorded := revision.Read(ctx, t, t.Cluster).ListHosts()
+	recorded := revision.Read(ctx, o, o.Cluster).ListHosts()
 	if len(recorded) == 0 || slices.Contains(recorded, name) {
-		return nil
+		return "", nil
 	}
-	keys, err := r.Keys(ctx, t.Get, t.View)
+	keys, err := r.Keys(ctx, o.Get, o.View)
 	if err != nil {
-		return runner.Refusing("%w", err)
+		return "", runner.Refusing("%w", err)
 	}
 	if _, isMember := keys[member.Named(name, member.SortedNames(keys))]; isMember {
-		return nil
+		return "", nil
 	}
-	_, list, err := api.Of(t.View, t.Get).Members(ctx)
+	_, list, err := api.Of(o.View, o.Get).Members(ctx)
 	if err != nil {
-		return runner.Refusing("cannot list etcd's members: %w", err)
+		return "", runner.Refusing("cannot list etcd's members: %w", err)
 	}
 	if slices.ContainsFunc(list, func(m api.Member) bool { return m.IsCalled(name) }) {
-		return nil
+		return "", nil
 	}
-	return runner.Refusing("%s has no host %s", t.Cluster, naming.Shown(name)).
+	return "the name is unknown", nil
+}
+
+// refuseUnknown keeps a typo from looking like a finished removal, after which a script would switch off a member.
+func refuseUnknown(_ context.Context, t *runner.Target) error {
+	return runner.Refusing("%s has no host %s", t.Cluster, naming.Shown(removevars.Departing(t.Observer))).
 		Because("it is in neither the inventory, etcd, Patroni nor the cluster's revisions. The hosts are %s",
-			strings.Join(hosts, ", ")).
+			strings.Join(runner.Names(t.Peers()), ", ")).
 		Next("correct the name in -e host")
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/naming"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
@@ -36,6 +37,7 @@ type Removal struct {
 func (r Removal) Actions() []runner.Action {
 	takes := naming.Departs()
 	return []runner.Action{
+		{Name: platform.ActionCheckName, Takes: takes, Unanimous: true, Due: r.explainUnknown, Do: refuseUnknown},
 		{Name: "check-removal", Takes: takes, Unanimous: true, Do: r.checkHost},
 		{Name: "removable", Takes: takes, Unanimous: true, Do: r.checkRemovable},
 		{Name: "yield", Takes: takes, OneByOne: true, Once: true, Due: r.yieldDue, Gate: r.removeGate, Settle: member.Settle,

@@ -53,6 +53,7 @@ func Procedure() runner.Procedure {
 			{Role: "pgbouncer", Action: platform.ActionRelease}, {Role: role, Action: "resume"}, {Role: role, Action: "reinit"},
 			{Role: role, Action: "slots"},
 			{Role: "etcd", Action: "removable"}, {Role: "etcd", Action: "remove"}, {Role: "etcd", Action: "leave"},
+			{Role: "patroni", Action: platform.ActionCheckName},
 			{Role: "patroni", Action: "check-removal"}, {Role: "patroni", Action: "reread-etcd"},
 		},
 	}

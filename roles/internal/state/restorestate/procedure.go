@@ -45,6 +45,7 @@ func Procedure() runner.Procedure {
 			{Role: role, Action: "ready"}, {Role: role, Action: "download"}, {Role: role, Action: "upgrade"},
 			// For when an etcd member is lost (remove-node.yml -t etcd).
 			{Role: "etcd", Action: "removable"}, {Role: "etcd", Action: "remove"}, {Role: "etcd", Action: "leave"},
+			{Role: "patroni", Action: platform.ActionCheckName},
 			{Role: "patroni", Action: "check-removal"}, {Role: "patroni", Action: "reread-etcd"},
 		},
 	}
