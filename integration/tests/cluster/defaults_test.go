@@ -161,7 +161,7 @@ func keepUnloggedRows(t *testing.T, c *harness.Cluster) {
 	}
 }
 
-// keepUnloggedOfClosedDatabases has tables that no query can list. An empty one, whose index has a page, does not count.
+// keepUnloggedOfClosedDatabases has tables that no query can list. An empty one with an index does not count.
 func keepUnloggedOfClosedDatabases(t *testing.T, c *harness.Cluster) {
 	for _, h := range c.Databases() {
 		harness.Exec(t, h, "install", "-d", "-o", "postgres", "-m", "700", "/srv/aside")
