@@ -8,11 +8,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"sync"
 	"syscall"
 	"time"
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/base/neterr"
+	"github.com/pgrun/pgrun/internal/base/poll"
 	"github.com/pgrun/pgrun/internal/pg/pgcollation"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/pki"
@@ -50,11 +52,38 @@ func Of(p runner.Peer) API {
 	return API{Member: p.Name, Address: known.REST}
 }
 
+// refillTime is how long Patroni may take to fill its cache of etcd's keys.
+const refillTime = time.Second
+
 // Cluster returns the cluster state as the member reads it from etcd.
+//
+// After an election in etcd, Patroni fills its cache anew, and wakes only one of the requests that wait for it. The
+// others wait for retry_timeout. So a second request runs beside a late one, and counts only if it succeeds.
 func (a API) Cluster(ctx context.Context, r modules.Reader) (Cluster, error) {
-	var c Cluster
-	err := a.getJSON(ctx, r, "/cluster", &c)
-	return c, err
+	type answer struct {
+		cluster Cluster
+		err     error
+	}
+	var requests sync.WaitGroup
+	defer requests.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	ask := func() (got answer) {
+		got.err = a.getJSON(ctx, r, "/cluster", &got.cluster)
+		return got
+	}
+	answers := make(chan answer, 2)
+	requests.Go(func() { answers <- ask() })
+	requests.Go(func() {
+		if poll.Sleep(ctx, refillTime) != nil {
+			return
+		}
+		if second := ask(); second.err == nil {
+			answers <- second
+		}
+	})
+	got := <-answers
+	return got.cluster, got.err
 }
 
 // Node returns the member's own status.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/base/neterr"
 	"github.com/pgrun/pgrun/internal/service/patroni/rest"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
@@ -53,6 +54,33 @@ func TestVersions(t *testing.T) {
 		if !two.Streams(node.Senders) || !two.Synchronous() || two.Lag != 0 || three.Streams(node.Senders) || three.Synchronous() || three.Lag != -1 {
 			t.Errorf("%s: %+v", version, cluster)
 		}
+	}
+}
+
+// After an election in etcd, Patroni may leave a request waiting although it answers later ones at once.
+func TestClusterIsReadBesideAForgottenRequest(t *testing.T) {
+	for name, c := range map[string]struct{ isFirstServed, isSecondServed bool }{
+		"forgotten": {isSecondServed: true}, "slow": {isFirstServed: true}, "without etcd": {},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			h, began := fake.New(), time.Now()
+			h.Handle("GET", base+"/cluster", func(r modules.Request) (*modules.Response, error) {
+				isServed := c.isSecondServed
+				if time.Since(began) == 0 {
+					time.Sleep(r.Deadline)
+					isServed = c.isFirstServed
+				}
+				if !isServed {
+					return nil, &neterr.NoAnswerError{Within: r.Deadline}
+				}
+				return &modules.Response{Status: 200, Body: []byte(`{"members":[{"name":"db1","role":"leader"}]}`)}, nil
+			})
+			cluster, err := api(t).Cluster(t.Context(), h)
+			isRead := c.isFirstServed || c.isSecondServed
+			if (err == nil) != isRead || (cluster.Leader() == "db1") != isRead || time.Since(began) > rest.Deadline {
+				t.Errorf("%s: after %s, %+v, %v", name, time.Since(began), cluster, err)
+			}
+		})
 	}
 }
 
