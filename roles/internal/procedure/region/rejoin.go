@@ -84,7 +84,8 @@ func (j *job) needsRejoin(ctx context.Context) (bool, error) {
 func (j *job) hasStrandedReplica(ctx context.Context) bool {
 	primary, writes := rest.OtherSide(ctx, j, j.View).Writer()
 	_, isStranded := rest.OwnSide(ctx, j, j.View).Find(func(t rest.Told) bool {
-		return t.Node.Up() && t.Node.Replication != "streaming" && t.Node.Timeline != primary.Node.Timeline
+		own, wanted := t.Node.Timeline, primary.Node.Timeline // 0 if Patroni could not read it
+		return t.Node.Up() && t.Node.Replication != "streaming" && own != wanted && own != 0 && wanted != 0
 	})
 	return writes && isStranded
 }

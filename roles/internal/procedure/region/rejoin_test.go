@@ -39,6 +39,17 @@ func TestRejoinOfAStandbyWhoseReplicaIsOnAnAbandonedTimeline(t *testing.T) {
 	}
 }
 
+func TestRejoinKeepsAStandbyWhoseReplicaReportsNoTimeline(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.before = func(action string) bool { return action != regionstate.Verify }
+		w.member("db5").isStuck, w.member("db5").promotions = true, -1
+		w.runPlaybook(rejoin, "consent=milan").wantSuccess()
+		if log := w.member("db5").Log(); strings.Contains(log, "mv ") {
+			t.Errorf("its data was set aside:\n%s", log)
+		}
+	})
+}
+
 func TestRejoinKeepsAStandbyWhoseSourceFailsAfterTheCheck(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.before = func(action string) bool {
