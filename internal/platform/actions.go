@@ -62,6 +62,10 @@ var ErrNobodyHolds = errors.New("with --local no other host can be contacted")
 // if no host of any cluster knows it.
 const ActionCheckName = "check-name"
 
+// NamesUnrecorded is why ActionCheckName is due on a host that has no record of former hosts. It does not run if that
+// holds for a whole cluster, as with a dynamic inventory: there a removed host cannot be told from a typo.
+const NamesUnrecorded = "no names are recorded"
+
 // ActionLeave takes the host that a run removes out of the group of the action's role.
 const ActionLeave = "leave"
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/change/revision"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -50,7 +51,7 @@ func TestRemovalIsCheckedFirst(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if why == "" {
+		if why == "" || why == platform.NamesUnrecorded {
 			check = in.Action(t, "db1", "patroni", "check-removal")
 		}
 		err = check.Do(t.Context(), target)

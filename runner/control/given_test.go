@@ -42,7 +42,9 @@ func TestActionsAreGivenVariables(t *testing.T) {
 
 func TestNameIsRefusedOnlyIfNobodyKnowsIt(t *testing.T) {
 	const play = "- {hosts: all, roles: [{role: thing, action: check-name}, {role: thing, action: remove}]}"
-	for name, isKnown := range map[string]bool{"db3": true, "known-to-db2": true, "typo": false} {
+	for name, isKnown := range map[string]bool{
+		"db3": true, "known-to-db2": true, "typo": false, "unrecorded": true, "unrecorded-on-db2": false,
+	} {
 		l := newLab(t)
 		summary, problems := l.run(threeHosts, play, withVariables("host="+name))
 		if problems != "" || summary.OK() != isKnown || (len(l.log) == 3) != isKnown {

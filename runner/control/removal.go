@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/pgrun/pgrun/internal/platform"
@@ -39,12 +40,21 @@ func (r *run) skipsNameCheck(ctx context.Context, play playbooks.Play, p playPar
 	if r.plan.fleet.byName[r.plan.removedHost] != nil {
 		return true
 	}
-	surveys, ok := r.surveyHosts(ctx, play, p, r.activeLinks(hosts), false)
+	links := r.activeLinks(hosts)
+	surveys, ok := r.surveyHosts(ctx, play, p, links, false)
 	if !ok {
 		r.stop()
 		return true
 	}
-	return slices.ContainsFunc(surveys, func(s *wire.Surveyed) bool { return s.Why == "" })
+	hasRecord := map[string]bool{} // by cluster
+	for i, s := range surveys {
+		if s.Why == "" {
+			return true
+		}
+		cluster := r.plan.fleet.byName[links[i].host].cluster
+		hasRecord[cluster] = hasRecord[cluster] || s.Why != platform.NamesUnrecorded
+	}
+	return slices.Contains(slices.Collect(maps.Values(hasRecord)), false)
 }
 
 // listRemovedHosts returns the hosts that `pgrun status` does not count as members, although the inventory has them.

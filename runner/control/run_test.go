@@ -16,6 +16,7 @@ import (
 
 	"github.com/pgrun/pgrun/advice"
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
@@ -128,8 +129,11 @@ func (s *section) Actions() []runner.Action {
 	}, {
 		Name: "check-name", Unanimous: true, Takes: []runner.Variable{{Name: "host", Departs: true}},
 		Due: func(_ context.Context, o *runner.Observer) (string, error) {
-			if o.Given["host"] == "known-to-"+o.Host.Name {
+			switch o.Given["host"] {
+			case "known-to-" + o.Host.Name:
 				return "", nil
+			case "unrecorded", "unrecorded-on-" + o.Host.Name:
+				return platform.NamesUnrecorded, nil
 			}
 			return "unknown", nil
 		},

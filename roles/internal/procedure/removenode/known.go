@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/change/revision"
+	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/naming"
 	"github.com/pgrun/pgrun/roles/internal/member"
@@ -33,9 +34,11 @@ func (r Removal) explainUnknown(ctx context.Context, o *runner.Observer) (string
 	if slices.Contains(runner.Names(o.Peers()), name) {
 		return "", nil
 	}
-	// The hosts of a dynamic inventory are not recorded, so a removed one cannot be told from a typo.
 	recorded := revision.Read(ctx, o, o.Cluster).ListHosts()
-	if len(recorded) == 0 || slices.Contains(recorded, name) {
+	if len(recorded) == 0 {
+		return platform.NamesUnrecorded, nil
+	}
+	if slices.Contains(recorded, name) {
 		return "", nil
 	}
 	keys, err := r.Keys(ctx, o.Get, o.View)
