@@ -16,6 +16,7 @@ func checkSlowStatements(t *testing.T, c *harness.Cluster) {
 	for _, h := range c.Databases() {
 		harness.SQL(t, h, "SELECT pgrun_monitor.pg_stat_statements_reset()")
 		harness.Exec(t, h, "systemd-run", "--collect", "--uid=postgres", "psql", "-Xd", "app",
+			"-c", "SET pg_stat_statements.track_utility = on", // or DO is not counted
 			"-c", "SELECT pg_sleep(0.5) AS costly_"+h.Name, "-c", "DO 'BEGIN PERFORM pg_sleep(0.5), ''hush''; END'",
 			"-c", "SELECT md5('hush'), pg_sleep(120) AS running_"+h.Name)
 		queries = append(queries, "pg_sleep($1) AS costly_"+h.Name, "md5('...'), pg_sleep(120) AS running_"+h.Name)
