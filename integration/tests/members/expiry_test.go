@@ -126,7 +126,7 @@ func (c expiryLab) checkLongerLifetime(t *testing.T) {
 
 func (c expiryLab) checkOtherTransport(t *testing.T) {
 	r := c.run(t, "site.yml", "-e", "{pki: {members: false}}").Want(t, harness.ExitRefused)
-	wantNoFalseOutage(t, r.WantMentions(t, "#change-pkimembers"))
+	wantNoFalseOutage(t, r.WantMentions(t, "cannot be turned off", "#members-tls-differs"))
 }
 
 func (c expiryLab) checkExpiredServers(t *testing.T) {
