@@ -29,6 +29,9 @@ func TestLanguage(t *testing.T) {
 	}
 	german := c.Overlay(t, germanMessages)
 	c.Site(t, "-i", german).Want(t, 0)
+	for _, h := range c.Databases() { // Patroni reloads in its next HA loop
+		awaitResult(t, h, "postgres", "SHOW lc_messages", "de_DE.UTF-8")
+	}
 	leader, replica := c.Leader(t), c.Host("db1")
 	if leader.Name == replica.Name {
 		replica = c.Host("db2")
