@@ -78,7 +78,9 @@ func (s staging) checkBackupHostProtected(t *testing.T) {
 }
 
 func (s staging) checkBucketProtected(t *testing.T) {
-	s.runPlaybook(t, "backup1", "site.yml").Want(t, harness.ExitRefused).WantOutput(t, "backups of another cluster")
+	// The copy no longer has the backup host that its earlier run recorded.
+	s.runPlaybook(t, "backup1", "site.yml", "-e", "consent=orders").Want(t, harness.ExitRefused).
+		WantOutput(t, "backups of another cluster")
 	s.runPlaybook(t, "backup1", "restore.yml").Want(t, harness.ExitRefused).WantOutput(t, "still respond")
 
 	harness.Must(t, s.production.Iptables(t.Context(), "-I", "INPUT", "-s", s.machine.Address.String(), "-j", "DROP"))
