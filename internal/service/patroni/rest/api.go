@@ -57,7 +57,7 @@ const refillTime = time.Second
 
 // Cluster returns the cluster state as the member reads it from etcd.
 //
-// After an election in etcd, Patroni fills its cache anew, and wakes only one of the requests that wait for it. The
+// After a restart of etcd, Patroni fills its cache anew, and wakes only one of the requests that wait for it. The
 // others wait for retry_timeout. So a second request runs beside a late one, and counts only if it succeeds.
 func (a API) Cluster(ctx context.Context, r modules.Reader) (Cluster, error) {
 	type answer struct {

@@ -57,7 +57,7 @@ func TestVersions(t *testing.T) {
 	}
 }
 
-// After an election in etcd, Patroni may leave a request waiting although it answers later ones at once.
+// After a restart of etcd, Patroni may leave a request waiting although it answers later ones at once.
 func TestClusterIsReadBesideAForgottenRequest(t *testing.T) {
 	for name, c := range map[string]struct{ isFirstServed, isSecondServed bool }{
 		"forgotten": {isSecondServed: true}, "slow": {isFirstServed: true}, "without etcd": {},
