@@ -28,7 +28,7 @@ func listHostRules() table {
 	return table{
 		{procedures(), isStoppedByProcedure, join(procedures(), brokenService(), symptoms()).with(
 			fault.BackendDisabled, fault.BackupTimerStopped, fault.ArchiveTimelineAhead, fault.WatchDown)},
-		{codes(fault.TwoPrimaryClusters), isAnywhere, codes(fault.TwoPrimaryClusters)},
+		{codes(fault.TwoPrimaryClusters), isAnywhere, codes(fault.TwoPrimaryClusters, fault.StandbySlotLost)},
 		{lostConnections(), sharesSuspect, symptoms().with(fault.VirtualIPConflict)},
 		{codes(fault.PacketLoss), sharesSuspect, lag().with(fault.CheckFailed, fault.RegionUnreachable)},
 		{codes(fault.PacketLoss), sharesSuspect, codes(fault.ServiceHangs).of(rolePatroni)}, // it waits for etcd

@@ -17,7 +17,7 @@ var standalone = codes(fault.Other, fault.FailoverImpossible, fault.UnattendedRu
 	fault.VersionsDiffer, fault.LocaleMissing, fault.MaintenanceScheduled, fault.UnknownMember, fault.SlotGap,
 	fault.MemoryReduced, fault.CommitsLost, fault.NoRepository, fault.MembersWithoutTLS,
 	fault.SlotNotPermanent, fault.RotationUnfinished,
-	fault.StandbySlotLost, fault.PoolerProcessMissing, fault.ImportSlotNearLimit,
+	fault.PoolerProcessMissing, fault.ImportSlotNearLimit,
 	fault.RestoreTestUnfinished, fault.RestoreLeftover, fault.PasswordExpiring,
 	fault.ConfigurationDrift, fault.RecoveryConflicts, fault.ImportRollbackFailing, fault.ImportCopyDiffers,
 	fault.ImportCopyStalled, fault.ImportSourceWritten, fault.InstanceStopped)
@@ -90,6 +90,17 @@ func TestSessionsFoldInAnyOrder(t *testing.T) {
 			}) {
 				t.Errorf("%s: got\n%s", name, formatFolded(faults))
 			}
+		}
+	}
+}
+
+// The cure of a lost slot reinitializes the standby cluster, which may be the one that has taken over.
+func TestTwoPrimaryClustersHideTheLostSlot(t *testing.T) {
+	two := asBroken(report("db2", "two", fault.TwoPrimaryClusters, runner.LayerProcedure))
+	slot := report("db2", "slot", fault.StandbySlotLost, runner.LayerReplication)
+	for _, events := range [][]runner.Event{list(two, slot), list(slot, two)} {
+		if faults := Fold(Order(events, allHosts), allHosts); len(faults) != 1 || faults[0].Cause.Why != two.Why {
+			t.Errorf("got\n%s", formatFolded(faults))
 		}
 	}
 }
