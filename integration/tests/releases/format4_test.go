@@ -37,6 +37,8 @@ func TestStoppedClusterOfFormat4(t *testing.T) {
 	run("site.yml").Want(t, harness.ExitRefused).WantOutput(t, "pgrun start.yml")
 	run("start.yml", "-l", "orders").Want(t, 0)
 	harness.AwaitAnswer(t, source, "app", "TABLE unlogged", "7")
+	c.Site(t).Want(t, harness.ExitRefused).WantMentions(t, "required: false")
+	c.RewriteInventory(t, "members: true}", "members: true, required: false}")
 	c.Site(t).Want(t, 0)
 	c.Site(t).WantUnchanged(t, 5)
 	for _, h := range c.Databases() {
