@@ -50,7 +50,7 @@ postgres:
 
 	w := harness.WriteTo(t, e, "two")
 	r := u.Run(t).Want(t, 0).WantOutput(t, "upgraded PostgreSQL from").WantOutput(t,
-		"a different version of its collation")
+		"another release of ICU than the indexes were built with, so the upgrade rebuilds 1 index")
 	u.LogGap(t, r)
 	w.AwaitWrites(t, time.Minute)
 	w.Finish(t, "major upgrade of two members", upgradelab.MaxGap)
