@@ -231,6 +231,9 @@ WHERE relkind IN ('r', 'v', 'm') AND relname <> 'pg_settings' AND has_table_priv
 	}
 }
 
+// notAKey matches the command line of the search itself, and pgrun's binary, whose messages quote the header of a key.
+var notAKey = regexp.MustCompile(`^(/proc/|/var/lib/pgrun/bin/[0-9a-f]{64}/pgrun:)`)
+
 func readAsNobody(t *testing.T, c *harness.Cluster) {
 	const script = `grep -rsa -D skip -m1 -e MARKED[-] -e 'BEGIN.*PRIVATE KEY' /etc /var/lib /var/log /var/spool \
   /var/tmp /tmp /run /srv /home /root /usr/local /proc/[0-9]*/cmdline /proc/[0-9]*/environ
@@ -239,7 +242,7 @@ journalctl -q; systemctl show '*'; true`
 		text := harness.Exec(t, h, "runuser", "-u", "nobody", "--", "sh", "-c", "("+script+") 2>/dev/null")
 		wantNoMarker(t, h.Name+", to nobody", text)
 		for line := range strings.Lines(text) {
-			if strings.Contains(line, "-----BEGIN") && !strings.HasPrefix(line, "/proc/") {
+			if strings.Contains(line, "-----BEGIN") && !notAKey.MatchString(line) {
 				t.Errorf("nobody reads a private key on %s: %.200s", h.Name, line)
 			}
 		}
