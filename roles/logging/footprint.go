@@ -13,7 +13,7 @@ func (*Role) Footprints(_ context.Context, o *runner.Observer, c runner.Claims) 
 	if !o.Host.HasGuests() && len(o.Watch.Clusters) == 0 {
 		f.Units, f.Files = []string{unit}, []string{configPath, caPath, unitPath}
 	} else if len(c.Certificates) > 0 {
-		f.Kept = []string{pki.AuthorityPath, pki.CertificatePath(Name), pki.KeyPath(Name)}
+		f.Kept = append(pki.ListAuthorityFiles(), pki.CertificatePath(Name), pki.KeyPath(Name))
 	}
 	return []runner.Footprint{f}, nil
 }

@@ -29,7 +29,7 @@ func (r *Role) Footprints(_ context.Context, o *runner.Observer, _ runner.Claims
 	}
 	if len(o.Watch.Clusters) > 0 || o.Watch.Unread != "" {
 		return append(list, runner.Footprint{
-			Kept: []string{pki.AuthorityPath}, // Prometheus does not start without it
+			Kept: pki.ListAuthorityFiles(), // Prometheus does not start without the CA
 			Note: "keeps Prometheus and Alertmanager, which watch other clusters",
 		}), nil
 	}

@@ -14,13 +14,17 @@ func TestWhatAHostInherits(t *testing.T) {
 		t.Fatal(err)
 	}
 	const etcd, written = "/etc/etcd/etcd.yml", "# Written by pgrun.\n"
-	dir := Folder(certDir)
+	dir, kept := Folder(certDir), map[string]string{}
+	for _, path := range ListAuthorityFiles() {
+		kept[path] = ""
+	}
 	for name, c := range map[string]struct {
 		group             string
 		files             map[string]string
 		between, required bool
 	}{
 		"a new host":             {"etcd", nil, true, true},
+		"destroyed, with its CA": {"etcd", kept, true, true},
 		"built without a CA":     {"etcd", map[string]string{etcd: written}, false, false},
 		"a backup host, as that": {"backup", map[string]string{dir.Authority(): ""}, false, false},
 		"a first run that failed": {

@@ -7,6 +7,10 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
+// ListAuthorityFiles returns what must stay on a host for a service that outlives the cluster and needs its CA. A CA
+// without the record of pki.required would look like a cluster that was built without TLS.
+func ListAuthorityFiles() []string { return []string{AuthorityPath, Folder(certDir).requiredRecord()} }
+
 // Footprints returns the keys and certificates one by one, so that a service of other clusters can keep its own.
 func (r *Role) Footprints(ctx context.Context, o *runner.Observer, _ runner.Claims) ([]runner.Footprint, error) {
 	if !r.On() {
