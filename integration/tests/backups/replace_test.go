@@ -65,12 +65,17 @@ ssh() {
 	harness.RunCommand(t, c.Dir, "bash", "-c", ssh+commands)
 }
 
-// swapBackupHost puts a host in place of another, and runs site.yml twice. It returns the first run.
+// swapBackupHost puts a host in place of another, and runs site.yml twice. It returns the first run, which must warn of
+// the former host if, and only if, its service still runs.
 func swapBackupHost(t *testing.T, c *harness.Cluster, from, to string) harness.Result {
 	t.Helper()
 	renameBackupHost(t, c, from, to)
-	r := harness.Run(t, "site.yml", "-i", c.Inventory(), "-e", "consent=minimum").Want(t, 0).
-		WantMentions(t, "the former backup host "+from)
+	c.Site(t).Want(t, harness.ExitRefused).WantMentions(t, "consent=minimum")
+	r := harness.Run(t, "site.yml", "-i", c.Inventory(), "-e", "consent=minimum").Want(t, 0)
+	_, err := c.Host(from).Exec(t.Context(), "systemctl", "is-active", "pgbackrest") // also fails on a lost host
+	if runs := err == nil; runs != strings.Contains(r.Output(), "the former backup host "+from+" gets no more WAL") {
+		t.Errorf("the service of %s runs: %t, but the run has printed:\n%s", from, runs, r.Output())
+	}
 	harness.Run(t, "status", "-i", c.Inventory()).Want(t, 0)
 	c.Site(t).WantUnchanged(t, 2)
 	return r
