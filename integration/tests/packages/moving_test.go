@@ -79,10 +79,13 @@ func (m *movingLab) writeRows(t *testing.T, leader *lab.Host) {
 
 var upgradeCommand = regexp.MustCompile("`pgrun (rolling-upgrade.yml[^`]*)`")
 
+// loseBackups is the consent that site.yml needs when a backup host leaves the inventory.
+const loseBackups = "--extra-vars=consent=minimum"
+
 // followRefusal expects site.yml to refuse before it installs anything, and runs the command that it prints.
-func (m *movingLab) followRefusal(t *testing.T, newHost string) {
+func (m *movingLab) followRefusal(t *testing.T, newHost string, args ...string) {
 	t.Helper()
-	r := m.Site(t).Want(t, harness.ExitRefused)
+	r := m.Site(t, args...).Want(t, harness.ExitRefused)
 	for _, change := range r.Changes() {
 		if !strings.HasSuffix(change, " apt_repo: apt repository pgrun") {
 			t.Errorf("the refused run changed %s", change)
@@ -149,8 +152,8 @@ func (m *movingLab) replaceBackupHost(t *testing.T) {
 	m.source.Withdraw(t, 2)
 	harness.Must(t, m.Host("backup1").Kill(t.Context()))
 	m.describe(t, "db1 db2 db3", "backup2")
-	m.followRefusal(t, "backup2")
-	m.Site(t).Want(t, 0)
+	m.followRefusal(t, "backup2", loseBackups)
+	m.Site(t, loseBackups).Want(t, 0)
 	m.wantRelease(t, 3, "db1 db2 db3 backup2", "pgbackrest")
 	m.writeRows(t, m.Leader(t))
 }
@@ -217,12 +220,12 @@ func TestVersionsThatDifferAlready(t *testing.T) {
 	m.source.Withdraw(t, 1)
 	harness.Must(t, m.Host("backup1").Kill(t.Context()))
 	m.describe(t, "db1", "backup2")
-	m.Site(t).Want(t, harness.ExitRefused) // which sets up the source
+	m.Site(t, loseBackups).Want(t, harness.ExitRefused) // which sets up the source
 	harness.Exec(t, m.Host("backup2"), "sh", "-c",
 		"DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends pgbackrest && apt-mark hold pgbackrest")
 
-	m.runPrintedUpgrade(t, m.Site(t).Want(t, harness.ExitRefused).WantOutput(t, "the hosts differ"))
-	m.Site(t).Want(t, 0)
+	m.runPrintedUpgrade(t, m.Site(t, loseBackups).Want(t, harness.ExitRefused).WantOutput(t, "the hosts differ"))
+	m.Site(t, loseBackups).Want(t, 0)
 	m.wantRelease(t, 2, "db1 backup2", "pgbackrest")
 	m.writeRows(t, m.Host("db1"))
 }
