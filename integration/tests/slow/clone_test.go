@@ -33,6 +33,7 @@ const cloneInventory = `all:
     staging:
       vars:
         cluster: {name: staging}
+        pki: {members: false, required: false}
       hosts:
         db2: {ansible_host: 10.0.0.12}
     etcd: {hosts: {db1: {}, db2: {}}}
