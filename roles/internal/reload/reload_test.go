@@ -122,6 +122,20 @@ func TestOutcomes(t *testing.T) {
 	}
 }
 
+// A service that exits on a rejection may do so before systemd's job has ended, which then fails.
+func TestFailedJobQuotesTheService(t *testing.T) {
+	for text, want := range map[string]string{"bad": "line 1 is bad", "fatal": "its last words"} {
+		d := startDemo(t)
+		d.OnJob("demo.service", func(string) error {
+			if d.Content(configPath) == text {
+				return &modules.ExitError{Argv: []string{"systemctl"}, Code: 1}
+			}
+			return nil
+		})
+		d.apply(t, text, want+". pgrun rolled back demo.conf")
+	}
+}
+
 func TestRollbackAfterKilledRun(t *testing.T) {
 	for _, written := range []string{"bad", "never loaded"} {
 		d := startDemo(t)

@@ -108,10 +108,6 @@ func (g Guard) awaitResult(ctx context.Context, h modules.Host, a Attempt, invoc
 		case err != nil:
 			return Result{Outcome: Unknown}, err
 		case unit.InvocationID != invocation, !unit.Running(), strings.HasPrefix(unit.SubState, "auto-restart"):
-			_ = FlushLog(ctx, h) // the service may have exited right after the query
-			if result = g.queryService(ctx, h, a); result.Outcome == Rejected {
-				return result, nil
-			}
 			return g.quoteExit(ctx, h, a, "the service has exited"), nil
 		case result.Outcome != Pending, time.Now().After(end):
 			return result, nil
@@ -144,9 +140,13 @@ func FlushLog(ctx context.Context, h modules.Host) error {
 	return err
 }
 
-// quoteExit returns a rejection with the service's last messages, or else with fallback.
+// quoteExit returns a rejection with the cause that the service's query finds, or else with the service's last
+// messages, or else with fallback.
 func (g Guard) quoteExit(ctx context.Context, h modules.Host, a Attempt, fallback string) Result {
 	_ = FlushLog(ctx, h) // the quotation is only shorter without it
+	if result := g.queryService(ctx, h, a); result.Outcome == Rejected {
+		return result
+	}
 	unit := linux.UnitName(g.Unit.Name)
 	lines := slices.DeleteFunc(journald.Read(ctx, h, unit, a.Since), func(line string) bool {
 		return strings.Contains(line, unit) && !strings.Contains(line, "Failed at step") // systemd's own
