@@ -180,25 +180,42 @@ func (r handoverRow) writeSmallRecords(t *testing.T) {
 	harness.SQL(t, r.leader, "CREATE TABLE bulk AS SELECT 1 FROM generate_series(1, 3000000)")
 }
 
+// blockReplay has a query on the replica hold up its replay, until release is called or the replica restarts. Unlike a
+// frozen process, that is no fault for which a switchover is refused at once.
+func (r handoverRow) blockReplay(t *testing.T) (release func()) {
+	const locks = " FROM pg_locks WHERE relation = to_regclass('locked') AND mode = 'AccessShareLock'"
+	harness.SQL(t, r.replica, "ALTER SYSTEM SET max_standby_streaming_delay = -1")
+	harness.SQL(t, r.replica, "SELECT pg_reload_conf()")
+	harness.SQL(t, r.leader, "CHECKPOINT; CREATE TABLE locked ()")
+	harness.AwaitAnswer(t, r.replica, "postgres", "SELECT to_regclass('locked')", "locked")
+	harness.SQL(t, r.replica, "CHECKPOINT") // so that a restart has little to replay before it accepts connections
+	harness.Exec(t, r.replica, "systemd-run", "--collect", "--uid=postgres",
+		"psql", "-c", "LOCK locked IN ACCESS SHARE MODE; SELECT pg_sleep(300)")
+	harness.AwaitAnswer(t, r.replica, "postgres", "SELECT count(*)"+locks, "1")
+	harness.SQL(t, r.leader, "DROP TABLE locked")
+	return func() { harness.SQL(t, r.replica, "SELECT pg_terminate_backend(pid)"+locks) }
+}
+
 func (r handoverRow) checkReplay(t *testing.T) {
-	thaw := slowlab.Freeze(t, r.replica, r.titleOf("startup"))
+	release := r.blockReplay(t)
 	r.writeSmallRecords(t)
 	what := "WAL to replay on " + r.replica.Name
 	r.switchOver(t, "--check").Wait(t).WantMentions(t, "it first waits for", what)
 	r.switchOver(t).WantStandstill(t, harness.ExitRefused, what+" does not shrink", "are done while")
 	lift := slowlab.Starve(t, r.replica, r.titleOf("startup"), 5*time.Millisecond)
-	thaw()
+	release()
 	run := r.switchOver(t, "--max-outage", "30s")
 	run.AwaitOutlasted(t, what)
 	lift()
 	r.finish(t, run, harness.SwitchoverNorm)
 }
 
-// putReplicaBehind slows down the replica's replay, also after a restart, but not the rest of its start.
+// putReplicaBehind slows down the replica's replay after its next restart, but not the rest of its start. It replays
+// nothing before, since it would have to replay that again before it accepts connections.
 func (r handoverRow) putReplicaBehind(t *testing.T) (lift func()) {
-	lift = slowlab.Starve(t, r.replica, r.titleOf("startup .* [0-9A-F]{24}"), 10*time.Millisecond)
+	r.blockReplay(t)
 	r.writeSmallRecords(t)
-	return lift
+	return slowlab.Starve(t, r.replica, r.titleOf("startup .* [0-9A-F]{24} *$"), 10*time.Millisecond)
 }
 
 func (r handoverRow) checkFrozenRejoin(t *testing.T) {
