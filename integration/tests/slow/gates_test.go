@@ -241,7 +241,7 @@ func (r handoverRow) checkRejoin(t *testing.T) {
 }
 
 func (r handoverRow) checkRewind(t *testing.T) {
-	// Two members replicate asynchronously, so the kill may lose a commit. The client is for the rewind.
+	r.AwaitSyncReplicaNamed(t, r.replica.Name) // the previous row has restarted it
 	r.writer.AwaitWrites(t, 10*time.Second)
 	r.writer.Finish(t, "before the failover", 8*time.Second)
 	harness.Exec(t, r.leader, "sh", "-c", "systemctl kill --signal=KILL patroni; systemctl stop patroni")
