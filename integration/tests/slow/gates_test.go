@@ -71,6 +71,7 @@ func TestSlowHandovers(t *testing.T) {
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			c.AwaitMembers(t, time.Minute)
+			c.AwaitSyncReplica(t, "quorum_standby") // until then, no restart is allowed and no failover possible
 			c.AwaitWritable(t, time.Minute)
 			r := handoverRow{Cluster: c, leader: c.Leader(t), writer: c.StartWriting(t, row.name)}
 			r.replica = slices.DeleteFunc(c.Databases(), func(h *lab.Host) bool { return h.Name == r.leader.Name })[0]
@@ -241,7 +242,6 @@ func (r handoverRow) checkRejoin(t *testing.T) {
 }
 
 func (r handoverRow) checkRewind(t *testing.T) {
-	r.AwaitSyncReplicaNamed(t, r.replica.Name) // the previous row has restarted it
 	r.writer.AwaitWrites(t, 10*time.Second)
 	r.writer.Finish(t, "before the failover", 8*time.Second)
 	harness.Exec(t, r.leader, "sh", "-c", "systemctl kill --signal=KILL patroni; systemctl stop patroni")
