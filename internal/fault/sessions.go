@@ -38,7 +38,8 @@ const (
 	InsufficientResources Code = "insufficient-resources"
 
 	// WAL replay cancelled a role's queries on a replica in 8 different seconds of a minute. A higher
-	// `max_standby_streaming_delay` helps, but lets replicas lag. The alternative is `hot_standby_feedback`.
+	// `max_standby_streaming_delay` helps, but lets replicas lag. It also delays a failover: a promotion waits for a
+	// query that holds up replay, and with `-1` until that query ends. The alternative is `hot_standby_feedback`.
 	RecoveryConflicts Code = "recovery-conflicts"
 
 	// A role's writes on the primary failed 3 times in 5 minutes with "read-only transaction". Usually a client's
