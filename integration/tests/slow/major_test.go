@@ -111,7 +111,9 @@ func (u slowUpgrade) checkSlowCensus(t *testing.T) {
 }
 
 func (u slowUpgrade) checkFrozenCensus(t *testing.T) {
-	lockTable(t, u.leader, "app", "pg_ts_dict")
+	// Once autovacuum has analyzed a catalog, a login waits for this lock too, and the client logs in to verify.
+	release := lockTable(t, u.leader, "app", "pg_ts_dict")
+	defer release()
 	u.start(t, "-e", "rehearse=true").WantStandstill(t, 2, "catalog snapshot made no progress",
 		"waits for a lock")
 }
