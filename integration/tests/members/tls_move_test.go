@@ -200,6 +200,12 @@ func loseLeader(t *testing.T, c *harness.Cluster, w *harness.Traffic) {
 		}
 		return nil
 	})
+	// Patroni records the replica in etcd up to 2 s later, and promotes none until then.
+	role := "quorum_standby"
+	if c.Release == "bookworm" {
+		role = "sync_standby"
+	}
+	c.AwaitSyncReplica(t, role)
 	harness.Must(t, former.Kill(t.Context()))
 	w.AwaitWrites(t, harness.LostNorm+harness.FailoverGapWithEtcd)
 	harness.Must(t, c.Start(t.Context(), former))
