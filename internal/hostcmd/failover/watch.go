@@ -208,7 +208,7 @@ func (w *watch) lookAsLeader(ctx context.Context, c *cluster) error {
 		own.Reason = ReasonDiskHung
 	}
 	// Each is needed without the others.
-	return errors.Join(w.publish(ctx, c, own), w.adopt(ctx, c), w.moveEtcdLeadership(ctx, c))
+	return errors.Join(w.withdrawVoters(ctx, c), w.publish(ctx, c, own), w.adopt(ctx, c), w.moveEtcdLeadership(ctx, c))
 }
 
 func (w *watch) lookAsReplica(ctx context.Context, c *cluster) error {
