@@ -46,6 +46,13 @@ func (c *cluster) signalPostmaster(t *testing.T, h *lab.Host, signal string) {
 	shell(t, h, "kill -"+signal+" $(head -n 1 "+c.dataDir()+"/postmaster.pid)")
 }
 
+// putLeaderKey gives a member the leader key without an election.
+func (c *cluster) putLeaderKey(t *testing.T, h *lab.Host) {
+	t.Helper()
+	shell(t, h, fmt.Sprintf(`lease=$(etcdctl get --write-out=fields %s | sed -n 's/"Lease" : //p')
+etcdctl put --lease=$(printf %%x $lease) %s %s`, c.key("members/"+h.Name), c.key("leader"), h.Name))
+}
+
 // settle waits until every replica is a voter, and returns the members.
 func (c *cluster) settle(t *testing.T) (leader *lab.Host, replicas []*lab.Host) {
 	t.Helper()

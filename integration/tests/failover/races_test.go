@@ -51,8 +51,7 @@ func (c *cluster) raceWithVoter(t *testing.T, prepare func(winner *lab.Host)) *w
 	w.start(t).awaitWrites(t, old)
 	hold(t, time.Second)
 	// The state after an election whose comparison of positions came before those writes.
-	shell(t, winner, fmt.Sprintf(`lease=$(etcdctl get --write-out=fields %s | sed -n 's/"Lease" : //p')
-etcdctl put --lease=$(printf %%x $lease) %s %s`, c.key("members/"+winner.Name), c.key("leader"), winner.Name))
+	c.putLeaderKey(t, winner)
 	hold(t, 4*time.Second)
 	signalUnit(t, voter, "CONT", "patroni")
 	awaitPrimary(t, time.Minute, replicas...)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/base/osfile"
+	"github.com/pgrun/pgrun/internal/pg/wal"
 )
 
 // sender archives files to one repository, through pgBackRest's asynchronous process. That process takes the queue in
@@ -34,10 +35,14 @@ func (s sender) sendFile(file string) int {
 	if isHistory(file) {
 		s.forgetTimeline(file)
 		// After a failure, the asynchronous process must run too: it applies the queue's limit, and logs what it drops.
-		if code := s.pushHistory(file); code == 0 || stoppingSince() != 0 {
-			return code
+		code := s.pushHistory(file)
+		if code != 0 && stoppingSince() == 0 {
+			code = s.push(file)
 		}
-		return s.push(file)
+		if code == 0 {
+			s.pushSkipped(wal.TimelineOf(path.Base(file)))
+		}
+		return code
 	}
 	// PostgreSQL works through a list that may be older than archive-inherited, and Patroni goes on after an error. A
 	// synchronous push is no way around the queue: both processes could write the same file in the repository.
@@ -68,6 +73,24 @@ func (s sender) pushHistory(file string) int {
 	end := time.Now().Add(time.Duration(s.Longest) * time.Second)
 	argv := slices.Concat(s.argv, []string{"--no-archive-async", "--reset-archive-push-queue-max", file})
 	return runUntil(func() bool { return time.Now().After(end) }, argv...)
+}
+
+// pushSkipped archives the history files of the numbers that were skipped before a timeline, without which no restore
+// finds that timeline. The highest goes first, so that no server takes a skipped timeline for the newest. A file that
+// another member has archived stays.
+func (s sender) pushSkipped(timeline int) {
+	archived := fmt.Sprintf("%s/%s-repo%d.history", s.Spool, s.Stanza, s.to.Number)
+	defer os.Remove(archived)
+	for timeline--; osfile.Text("pg_wal/"+wal.HistoryName(timeline)) == wal.SkippedHistory; timeline-- {
+		name := wal.HistoryName(timeline)
+		code := s.archiveGet(s.to, name, archived)
+		if code == exitMissing {
+			code = s.pushHistory("pg_wal/" + name)
+		}
+		if code != 0 { // in the queue it is tried again, within the queue's limit
+			touchFile("pg_wal/archive_status/" + name + ".ready")
+		}
+	}
 }
 
 // pushOrAccept archives a file, or accepts the repository's copy of it.

@@ -2,8 +2,11 @@ package archive
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"testing"
+
+	"github.com/pgrun/pgrun/internal/pg/wal"
 )
 
 // stopsAtFirstError stands for pgBackRest 2.59. Its asynchronous process takes the queue by name, and ends at a file
@@ -110,5 +113,31 @@ func TestAReusedTimelineIsArchived(t *testing.T) {
 	}
 	if archived := s.readFile("backup1"); !strings.Contains(archived, segment) {
 		t.Errorf("the repository has only:\n%s", archived)
+	}
+}
+
+func TestSkippedTimelinesAreArchivedLastAndReplaceNothing(t *testing.T) {
+	s := newLeaderWithDuplicates(t, 1)
+	s.fakeProgram("pgbackrest", `case "$*" in
+	archive-get*3.history*) exit 0 ;;
+	archive-get*2.history*) exit 49 ;;
+	archive-get*) exit 1 ;;
+	esac
+	for file; do :; done; echo ${file##*/} >>backup1`)
+	if err := os.Remove(s.dir + "/pg_wal/archive_status/00000002.history.ready"); err != nil {
+		t.Fatal(err)
+	}
+	for timeline := 2; timeline <= 5; timeline++ {
+		s.writeFile("pg_wal/"+wal.HistoryName(timeline), wal.SkippedHistory)
+	}
+	s.writeFile("pg_wal/00000006.history", "1\t0/F000000\tx\n")
+	if out, code := s.runHelper("wal", "push", "pg_wal/00000006.history"); code != 0 {
+		t.Fatal(out)
+	}
+	if archived := s.readFile("backup1"); archived != "00000006.history\n00000005.history\n00000004.history\n" {
+		t.Errorf("the repository has:\n%s", archived)
+	}
+	if _, err := os.Stat(s.dir + "/pg_wal/archive_status/00000002.history.ready"); err != nil {
+		t.Errorf("the file for which the repository failed is not queued: %v", err)
 	}
 }

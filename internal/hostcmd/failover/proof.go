@@ -133,7 +133,7 @@ func (p *proof) recordTerm(ctx context.Context, c *cluster, candidate rules.Repl
 		return errors.Join(errors.New("the promotion is not yet recorded in etcd"), err)
 	}
 	p.logf("timeline %d ends at %s: %s", term.Ended, candidate.Position.LSN, describeProof(verdict))
-	return nil
+	return p.skipTimelines(term)
 }
 
 func describeProof(verdict rules.Verdict) string {

@@ -74,7 +74,7 @@ func (m *member) runWatch(ctx context.Context, limits Limits) (int, error) {
 	isOutdated := watchFiles(self, configPath)
 	var logged string
 	for !isOutdated() {
-		err := w.look(ctx)
+		err := errors.Join(w.undoSkip(), w.look(ctx))
 		if err != nil && logged == "" && ctx.Err() == nil {
 			m.logf("%v", err)
 		}

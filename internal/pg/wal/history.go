@@ -14,6 +14,10 @@ func HistoryName(timeline int) string { return fmt.Sprintf("%08X.history", timel
 // IsHistory reports whether a name is that of a history file.
 func IsHistory(name string) bool { return name == HistoryName(TimelineOf(name)) }
 
+// SkippedHistory is the history file of a timeline number that a promotion has skipped. PostgreSQL finds the newest
+// timeline by counting up to the first missing file, so every number needs one.
+const SkippedHistory = "# pgrun has skipped this timeline, since another member may have begun it\n"
+
 // History is a timeline with its ancestors.
 type History struct {
 	Timeline  int

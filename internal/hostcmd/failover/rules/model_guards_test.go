@@ -105,6 +105,7 @@ func (x *mover) moveProof(m id, own *server) {
 			}
 			s.term, s.isSyncNewer, s.evidence = packTerm(term), false, evidence{}
 			own.task, own.isPromoting, own.isSyncChanged, s.last = idle, true, false, nobody
+			own.skipped = s.term.skipped
 			s.left.promotions--
 		})
 	case verdict.Successor != "":

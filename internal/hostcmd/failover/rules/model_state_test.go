@@ -112,16 +112,19 @@ func packSync(sync Sync) syncKey {
 
 // termKey is a Term without Proved, on which no decision rests.
 type termKey struct {
-	leader, former id
-	ended, fenced  uint8
+	leader, former         id
+	ended, skipped, fenced uint8
 }
 
 func (k termKey) expand() Term {
-	return Term{Leader: k.leader.String(), Former: k.former.String(), Ended: int(k.ended), Fenced: int(k.fenced)}
+	return Term{
+		Leader: k.leader.String(), Former: k.former.String(), Ended: int(k.ended), Skipped: int(k.skipped),
+		Fenced: int(k.fenced),
+	}
 }
 
 func packTerm(t Term) termKey {
-	return termKey{findID(t.Leader), findID(t.Former), uint8(t.Ended), uint8(t.Fenced)}
+	return termKey{findID(t.Leader), findID(t.Former), uint8(t.Ended), uint8(t.Skipped), uint8(t.Fenced)}
 }
 
 // keys is a State.
@@ -166,6 +169,7 @@ type server struct {
 	isPrimary bool
 	// isPromoting means that pre_promote has succeeded. The promotion waits for the replay, which may take long.
 	isPromoting bool
+	skipped     uint8 // Term.Skipped of that promotion
 	// isSyncChanged means that /sync was written since pre_promote began.
 	isSyncChanged bool
 	source        id // primary_conninfo

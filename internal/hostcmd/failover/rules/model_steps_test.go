@@ -275,13 +275,14 @@ func (x *mover) preparePromotion(s *state, m id, own *server) {
 	s.earlier, s.wasNewer = earlier, wasNewer
 }
 
-// promote begins the timeline after the member's own, or after the newest of which the archive may have told it.
+// promote begins the first timeline that is not skipped, or one after a newer of which the archive may have told it.
 func (x *mover) promote(m id, own *server) {
-	newest := own.wal.timeline()
+	last := max(own.wal.timeline(), own.skipped)
+	newest := last
 	for r := range x.everyone().all {
 		newest = max(newest, x.from.servers[r].wal.timeline())
 	}
-	for timeline := own.wal.timeline() + 1; timeline <= newest+1; timeline++ {
+	for timeline := last + 1; timeline <= newest+1; timeline++ {
 		x.take(m, "is promoted", nobody, func(s *state, own *server) {
 			*own = server{wal: own.wal.with(timeline), isPrimary: true, standbys: own.standbys}
 			if s.term.leader == m || x.has(noProof) { // otherwise it was replaced before it woke

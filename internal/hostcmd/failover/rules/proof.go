@@ -122,9 +122,10 @@ func (s State) NextTerm(candidate Replica, isProved bool) (Term, Sync) {
 	if next.Former == candidate.Name {
 		next.Former = s.Term.Former
 	}
-	if s.Term.Leader != "" && ended <= s.Term.Ended {
+	if s.Term.Leader != "" && ended <= max(s.Term.Ended, s.Term.Skipped) {
+		next.Skipped = s.Term.Fenced + 1
 		// The earlier candidate chooses its timeline when its replay ends, perhaps after this member has taken the next.
-		next.Fenced = s.Term.Fenced + 2
+		next.Fenced = next.Skipped + 2
 	}
 	next.Proved = slices.DeleteFunc(slices.Clone(s.Term.Proved), func(timeline int) bool { return timeline == ended })
 	if isProved {

@@ -117,3 +117,28 @@ func TestATimelineIsProvedOnlyIfItsLastEndWas(t *testing.T) {
 		t.Errorf("after a forced promotion from the same timeline: %+v", forced)
 	}
 }
+
+func TestNoTwoPromotionsTakeOneTimeline(t *testing.T) {
+	s := threeNodes
+	for _, step := range []struct {
+		name, member       string
+		ended, wantedBegun int
+	}{
+		{"the first promotion", "a", 1, 2},
+		{"nobody has seen timeline 2", "b", 1, 3},
+		{"the same promotion again", "b", 1, 3},
+		{"its leader has not seen timeline 3", "a", 2, 6},
+		{"nobody has seen timeline 6", "l", 1, 9},
+		{"an ordinary failover", "b", 9, 10},
+		{"and the next", "a", 10, 11},
+	} {
+		s.Term, _ = s.NextTerm(newReplica(step.member, step.ended, 100), true)
+		begun := max(step.ended, s.Term.Skipped) + 1
+		if begun != step.wantedBegun {
+			t.Fatalf("%s: timeline %d begins, want %d", step.name, begun, step.wantedBegun)
+		}
+		if s.Term.Skipped > 0 && !s.Term.Supersedes("late", begun+1) {
+			t.Errorf("%s: an earlier candidate may begin timeline %d", step.name, begun+1)
+		}
+	}
+}

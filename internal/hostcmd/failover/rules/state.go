@@ -36,6 +36,9 @@ type Term struct {
 	Former string         `json:"former,omitempty"`
 	// Ended is the timeline that the promotion ends.
 	Ended int `json:"ended"`
+	// Skipped is the last timeline number that the promotion leaves out, because an earlier candidate may have taken it.
+	// Patroni and pg_rewind take two timelines with one number for the same. It is 0 if none is left out.
+	Skipped int `json:"skipped,omitempty"`
 	// Fenced is the last timeline on which no other member may be a primary. It exceeds Ended if an earlier candidate
 	// may have begun a timeline that Leader never received.
 	Fenced int `json:"fenced"`
