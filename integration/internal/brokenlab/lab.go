@@ -5,6 +5,7 @@ package brokenlab
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/pgrun/pgrun/integration/internal/harness"
@@ -74,23 +75,29 @@ done`
 // Start deploys the cluster that the rows break, or reuses that of PGRUN_LAB.
 func Start(t *testing.T, name string) *harness.Cluster {
 	t.Helper()
-	return start(t, name, lab.Extras{Boot: mountDisks})
+	return start(t, name, inventory, lab.Extras{Boot: mountDisks})
 }
 
 // StartOnDisks is like Start, with ordinary disks. So its hosts may reboot.
 func StartOnDisks(t *testing.T, name string) *harness.Cluster {
 	t.Helper()
-	return start(t, name, lab.Extras{})
+	return start(t, name, inventory, lab.Extras{})
 }
 
-func start(t *testing.T, name string, extras lab.Extras) *harness.Cluster {
+// StartWithEarlyFailover is like StartOnDisks, but the replicas replace a leader that does not serve, as by default.
+func StartWithEarlyFailover(t *testing.T, name string) *harness.Cluster {
+	t.Helper()
+	return start(t, name, strings.Replace(inventory, "early_failover: off", "", 1), lab.Extras{})
+}
+
+func start(t *testing.T, name, text string, extras lab.Extras) *harness.Cluster {
 	t.Helper()
 	config := lab.Config{
 		Name: name, Dir: os.Getenv("PGRUN_LAB"), Ready: true, Extras: extras,
 		Hosts: []string{"db1", "db2", "db3", "lb1", "backup1"},
 	}
 	if config.Dir == "" {
-		return deploy(t, harness.StartLab(t, config))
+		return deploy(t, harness.StartLab(t, config), text)
 	}
 	config.Name = filepath.Base(config.Dir)
 	if kept, err := lab.Attach(t.Context(), config); err == nil {
@@ -100,12 +107,12 @@ func start(t *testing.T, name string, extras lab.Extras) *harness.Cluster {
 	harness.Must(t, err)
 	// Up has removed the key of an earlier lab's CA.
 	harness.Must(t, os.RemoveAll(filepath.Join(l.Dir, "ca.crt")))
-	return deploy(t, &harness.Cluster{Lab: l})
+	return deploy(t, &harness.Cluster{Lab: l}, text)
 }
 
-func deploy(t *testing.T, c *harness.Cluster) *harness.Cluster {
+func deploy(t *testing.T, c *harness.Cluster, text string) *harness.Cluster {
 	t.Helper()
-	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), harness.PostponeBackups(inventory)))
+	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), harness.PostponeBackups(text)))
 	c.Site(t).Want(t, 0)
 	c.CheckHealthy(t)
 	return c

@@ -17,7 +17,7 @@ import (
 func CheckIncidents(t *testing.T, name string) {
 	t.Helper()
 	device := harness.AttachLoopDevice(t)
-	c := start(t, name, lab.Extras{Boot: mountDisks, Devices: []string{device}})
+	c := start(t, name, inventory, lab.Extras{Boot: mountDisks, Devices: []string{device}})
 	t.Run("values", func(t *testing.T) { checkValues(t, c) })
 	Check(t, c, append(slices.Clone(incidentRows), newAbortedDiskRow(device)))
 }

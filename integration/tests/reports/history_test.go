@@ -36,7 +36,7 @@ type incident struct {
 // TestHistory attaches to a kept lab as package brokenlab describes. That lab must come from this test.
 func TestHistory(t *testing.T) {
 	t.Parallel()
-	c := brokenlab.StartOnDisks(t, "history")
+	c := brokenlab.StartWithEarlyFailover(t, "history")
 	t.Run("Logs", func(t *testing.T) { testLogs(t, c) })
 	for _, step := range []struct {
 		name string

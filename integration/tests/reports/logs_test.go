@@ -57,7 +57,11 @@ func testMergedLogs(t *testing.T, c *harness.Cluster) {
 	var times []time.Time
 	services := map[string]bool{}
 	r = harness.Run(t, logsArgs(c, "--since=1d", "-v", "--output=json")...).Want(t, 0)
-	for line := range strings.Lines(r.Stdout) {
+	lines := slices.Collect(strings.Lines(r.Stdout))
+	if last := lines[len(lines)-1]; !strings.Contains(last, `"event":"recap"`) {
+		t.Errorf("the last line is no recap: %s", last)
+	}
+	for _, line := range lines[:len(lines)-1] {
 		var e struct {
 			Time          time.Time
 			Service, Text string
