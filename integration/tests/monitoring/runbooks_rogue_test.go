@@ -32,7 +32,7 @@ func (c *faultLab) rebuildRogue(t *testing.T) {
 		_, err := c.rogue.Exec(ctx, "sh", "-c", "patronictl -c /etc/patroni/config.yml list | grep -w "+c.rogue.Name)
 		return err
 	})
-	c.playbookFunc(t, "reinit.yml", "-e", "host="+c.rogue.Name, "-e", "consent="+c.Name)()
+	c.playbookFunc(t, "reinit.yml", "-e", "host="+c.rogue.Name, "-e", "consent=troubled")()
 	c.AwaitMembers(t, 3*time.Minute)
 }
 
