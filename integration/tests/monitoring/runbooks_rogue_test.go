@@ -29,11 +29,16 @@ func (c *faultLab) stopRogue(t *testing.T) {
 func (c *faultLab) rebuildRogue(t *testing.T) {
 	harness.Exec(t, c.rogue, "systemctl", "start", "patroni")
 	harness.Eventually(t, time.Minute, func(ctx context.Context) error {
-		_, err := c.rogue.Exec(ctx, "sh", "-c", "patronictl -c /etc/patroni/config.yml list | grep -w "+c.rogue.Name)
+		// An operator is slower than Patroni, which has by then been refused its rewind.
+		_, err := c.rogue.Exec(ctx, "sh", "-c", "patronictl -c /etc/patroni/config.yml list | grep -w "+c.rogue.Name+
+			" && ls /var/lib/postgresql/*/*.discarded-wal/*/COMMITS-LOST")
 		return err
 	})
 	c.playbookFunc(t, "reinit.yml", "-e", "host="+c.rogue.Name, "-e", "consent=troubled")()
 	c.AwaitMembers(t, 3*time.Minute)
+	record := harness.Exec(t, c.rogue, "sh", "-c", "ls -d /var/lib/postgresql/*/*.discarded-wal/*")
+	harness.Run(t, "status", "-i", c.Inventory()).WantMentions(t, "[commits-lost]", "rm -r "+record)
+	harness.Exec(t, c.rogue, "rm", "-r", record)
 }
 
 // skipXIDsScript creates a slot that holds vacuum back, and advances the next transaction ID to 1.1 billion, the start

@@ -55,7 +55,8 @@ func (m *member) prepareRewind(ctx context.Context) (int, error) {
 	}
 	if d.own.Timeline > source.Timeline {
 		why := fmt.Sprintf("%s has timeline %d, which is newer than the leader's timeline %d, so it was not rewound: "+
-			"its data is still in %s.", m.Name, d.own.Timeline, source.Timeline, m.PostgreSQL.DataDir)
+			"its data stays in %s until it is reinitialized.",
+			m.Name, d.own.Timeline, source.Timeline, m.PostgreSQL.DataDir)
 		return exitRefused, errors.Join(errors.New(why), atomicfile.Write(directory+"/"+LossFile, []byte(why+"\n"), nil))
 	}
 	kept := m.keepSegments(d, directory)

@@ -44,10 +44,11 @@ func leaderAlerts() []Alert {
 			Runbook: "`patronictl -c /etc/patroni/config.yml list`, as root on a database host, shows the right leader. " +
 				"On the other host, stop Patroni at once (`systemctl stop patroni`), and PostgreSQL if it still runs (`pkill " +
 				"-INT -o -x postgres`). " +
-				"Save what was written there: it is deleted when Patroni starts again. If `pgrun status` reports that the " +
+				"Save what was written there: the following steps delete it. If `pgrun status` reports that the " +
 				"archive has another server's timeline, follow its advice. " +
 				"If Patroni is paused, run `pgrun resume.yml`. Then start Patroni on the stopped host (`systemctl start " +
-				"patroni`), and when the list shows that host, run `pgrun reinit.yml -e host=NAME`.",
+				"patroni`), and when the list shows that host, run `pgrun reinit.yml -e host=NAME`. " +
+				"If the fault `commits-lost` remains, follow its advice.",
 		},
 		{
 			Name: "FailsafeMode", Severity: Critical, For: 2 * time.Minute,
@@ -159,7 +160,7 @@ func replicationAlerts() []Alert {
 			Runbook: "Bring the replica back. If nobody reads from the slot any more, drop it: `SELECT " +
 				"pg_drop_replication_slot('{{ $labels.slot_name }}')`. " +
 				"For a replica that is permanently gone, run `pgrun remove-node.yml -e host=NAME`. " +
-				"Keep a slot that begins with `pgrun_import`: `pgrun status` on the importing cluster has the cause.",
+				"Keep a slot that begins with `pgrun_import`: the status of the importing cluster has the cause.",
 		},
 		{
 			Name: "SlotLost", Severity: Warning, For: 5 * time.Minute,

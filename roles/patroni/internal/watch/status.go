@@ -22,7 +22,8 @@ func FindStopped(ctx context.Context, o *runner.Observer) []runner.Finding {
 		Explain("Without it, a failover waits until the leader key has expired.")}
 }
 
-// FindLostCommits reports the rewinds of this member whose WAL may hold acknowledged commits.
+// FindLostCommits reports the rewinds of this member whose WAL may hold acknowledged commits. Such a record does
+// not keep the member from working, so it ends no wait.
 func FindLostCommits(ctx context.Context, o *runner.Observer, data string) (findings []runner.Finding) {
 	root := data + failover.DiscardedSuffix
 	names, _ := o.ReadDir(ctx, root) // most members have none
@@ -32,7 +33,7 @@ func FindLostCommits(ctx context.Context, o *runner.Observer, data string) (find
 		if err != nil {
 			continue
 		}
-		f := runner.Finding{Code: fault.CommitsLost, Object: directory, Hosts: []string{o.Host.Name}, Certain: true}
+		f := runner.Finding{Code: fault.CommitsLost, Object: directory, Hosts: []string{o.Host.Name}}
 		cure := advice.Say("recover what you need from there, and then ").RunOn(o.Host.Name, "sudo rm -r "+directory)
 		findings = append(findings, f.Cure("acknowledged commits may be missing on the leader", cure).
 			Explain("%s See %s on %s.", strings.TrimSpace(string(why)), directory, o.Host.Name))
