@@ -5,6 +5,7 @@ package failover
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -12,10 +13,15 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/harness"
 	"github.com/pgrun/pgrun/integration/internal/slowlab"
 	"github.com/pgrun/pgrun/integration/lab"
-	"github.com/pgrun/pgrun/internal/pg/wal"
 )
 
-const readTimeline = "SELECT substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)"
+func readTimeline(t *testing.T, primary *lab.Host) int64 {
+	t.Helper()
+	timeline, err := strconv.ParseInt(harness.SQL(t, primary, "SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)"),
+		16, 64)
+	harness.Must(t, err)
+	return timeline
+}
 
 // TestPromotionCutShort has a member begin a timeline that neither a replica nor the archive receives. If the next
 // leader took the same number, Patroni would not rewind that member.
@@ -36,9 +42,9 @@ func TestPromotionCutShort(t *testing.T) {
 	first, second := replicas[0], replicas[1]
 	harness.Exec(t, first, "systemctl", "stop", "pgrun-watch")
 	heal := c.promoteUnseen(t, old, first, second)
-	unseen := wal.TimelineOf(query(t.Context(), first, readTimeline))
+	unseen := readTimeline(t, first)
 	awaitPrimary(t, time.Minute, second)
-	if begun := wal.TimelineOf(query(t.Context(), second, readTimeline)); begun <= unseen {
+	if begun := readTimeline(t, second); begun <= unseen {
 		t.Errorf("%s has begun timeline %d, and %s timeline %d", first.Name, unseen, second.Name, begun)
 	}
 	w.awaitWrites(t, second)
@@ -90,10 +96,10 @@ func (c *cluster) wantRestorable(t *testing.T, leader *lab.Host) {
 
 // restartWhileSkipping leaves a replica as a promotion does that is stopped before it has begun its timeline.
 func (c *cluster) restartWhileSkipping(t *testing.T, leader, replica *lab.Host) {
-	next := wal.HistoryName(wal.TimelineOf(query(t.Context(), leader, readTimeline)) + 1)
+	timeline := readTimeline(t, leader)
+	history := func(timeline int64) string { return fmt.Sprintf("%s/pg_wal/%08X.history", c.dataDir(), timeline) }
 	harness.Exec(t, replica, "systemctl", "stop", "pgrun-watch", "patroni")
-	harness.Exec(t, replica, "runuser", "-u", "postgres", "--", "sh", "-c", `printf %s "$0" >"$1"`, wal.SkippedHistory,
-		c.dataDir()+"/pg_wal/"+next)
+	harness.Exec(t, replica, "cp", "--preserve", history(timeline-1), history(timeline+1))
 	harness.Exec(t, replica, "systemctl", "start", "patroni")
 	hold(t, 5*time.Second)
 	if query(t.Context(), replica, "SELECT 1") != "" {
