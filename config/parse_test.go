@@ -193,9 +193,25 @@ func cpuTime(t *testing.T) time.Duration {
 	return time.Duration(used.Utime.Nano() + used.Stime.Nano())
 }
 
+// measureRefusalBudget returns the CPU time that a refusal may take: three times that of a valid file of 10,000 hosts.
+// A number of seconds would not hold for both a fast machine and an emulator.
+func measureRefusalBudget(t *testing.T) time.Duration {
+	t.Helper()
+	var hosts strings.Builder
+	for i := range 10_000 {
+		fmt.Fprintf(&hosts, "h%d: {a: 1, b: 2, c: 3, d: 4, e: 5, f: 6, g: 7, h: 8, i: 9, j: 10, k: 11, l: 12}\n", i)
+	}
+	begin := cpuTime(t)
+	if got := parseError(t, hosts.String()); got != "" {
+		t.Errorf("10,000 hosts: %s", got)
+	}
+	return 3 * (cpuTime(t) - begin)
+}
+
 // Parsing these took seconds and hundreds of megabytes.
 func TestParseBoundsValues(t *testing.T) {
 	const limit = 4<<20 - 10
+	budget := measureRefusalBudget(t)
 	for _, text := range []string{
 		"a: [" + strings.Repeat("1,", limit/2) + "1]",
 		strings.Repeat("[", limit),
@@ -206,21 +222,15 @@ func TestParseBoundsValues(t *testing.T) {
 		if got := parseError(t, text); !strings.Contains(got, "f.yml: holds more than 500000 values: split it into several files") {
 			t.Errorf("%.20s: %.100s", text, got)
 		}
-		if spent := cpuTime(t) - begin; spent > time.Second {
-			t.Errorf("%.20s: took %s", text, spent)
+		if spent := cpuTime(t) - begin; spent > budget {
+			t.Errorf("%.20s: took %s, more than %s", text, spent, budget)
 		}
-	}
-	var hosts strings.Builder
-	for i := range 10_000 {
-		fmt.Fprintf(&hosts, "h%d: {a: 1, b: 2, c: 3, d: 4, e: 5, f: 6, g: 7, h: 8, i: 9, j: 10, k: 11, l: 12}\n", i)
-	}
-	if got := parseError(t, hosts.String()); got != "" {
-		t.Errorf("10,000 hosts: %s", got)
 	}
 }
 
 func TestDeepAndLongLinesAreRefusedAtOnce(t *testing.T) {
 	const deep = "is nested more than 100 levels deep"
+	budget := measureRefusalBudget(t)
 	for _, c := range []struct{ text, want string }{
 		{strings.Repeat("- ", 9_000), deep},
 		{strings.Repeat("- ", 11_000), "f.yml:1:1: " + deep},
@@ -233,8 +243,8 @@ func TestDeepAndLongLinesAreRefusedAtOnce(t *testing.T) {
 		if got := parseError(t, c.text); !strings.Contains(got, c.want) {
 			t.Errorf("%.20q: %.100s, want %s", c.text, got, c.want)
 		}
-		if spent := cpuTime(t) - begin; spent > 2*time.Second {
-			t.Errorf("%.20q: took %s", c.text, spent)
+		if spent := cpuTime(t) - begin; spent > budget {
+			t.Errorf("%.20q: took %s, more than %s", c.text, spent, budget)
 		}
 	}
 }
