@@ -170,11 +170,12 @@ func findDamagedBackup(t *testing.T, c *harness.Cluster) string {
 	return newest.Label
 }
 
-// heldOnBalancers moves the poolers to the balancers, as the example suggests. There they can hold clients during a
-// switchover.
+// heldOnBalancers moves the poolers to the balancers and into transaction mode, as the example suggests. Then they can
+// hold clients during a switchover.
 func heldOnBalancers(t *testing.T, c *harness.Cluster) {
 	c.RewriteInventory(t,
-		"and wait.\n      hosts: {db1: {}, db2: {}, db3: {}}", "and wait.\n      hosts: {lb1: {}, lb2: {}}",
+		"hosts: {db1: {}, db2: {}, db3: {}}\n    backup:", "hosts: {lb1: {}, lb2: {}}\n    backup:",
+		"pool_mode: session", "pool_mode: transaction",
 		"    pgbouncer:\n", "    pgbouncer:\n      password: !file secrets/pooler\n")
 	c.Site(t).Want(t, 0)
 	former, e := c.Leader(t), c.Endpoint(t, 6432)
