@@ -7,7 +7,7 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"github.com/pgrun/pgrun/internal/ansible/value"
 	"gopkg.in/yaml.v3"
@@ -137,8 +137,10 @@ func TestErrorsHavePositions(t *testing.T) {
 	}
 }
 
+const often = "{% set n = namespace(v='x', l=[1]) %}{% for i in range(99) %}"
+
+// The clock stands still, so that the time limit does not come first on a slow machine.
 func TestRunawayTemplatesAreStopped(t *testing.T) {
-	const often = "{% set n = namespace(v='x', l=[1]) %}{% for i in range(99) %}"
 	for source, want := range map[string]string{
 		`{{ range(10**9) }}`: "too large", `{{ 'x' * 10**10 }}`: "too large", `{{ 9 ** 999999999 }}`: "too large",
 		`{{ '%9999999999s' % 1 }}`:                                          "too large",
@@ -150,17 +152,28 @@ func TestRunawayTemplatesAreStopped(t *testing.T) {
 		`{% macro m(a=m()) %}{% endmacro %}{{ m() }}`:                       "calls itself endlessly",
 		`{% extends 'own-parent' %}`:                                        "extends itself endlessly",
 		`{% include 'itself' %}`:                                            "calls itself endlessly",
-		strings.Repeat(often, 9) + strings.Repeat("{% endfor %}", 9):        "endless loop",
-		`{{ ('a' * 50 ~ '!') is match('(a+)+$') }}`:                         "takes more than",
 		"{{ " + strings.Repeat("(", 999) + strings.Repeat(")", 999) + " }}": "too deeply",
+	} {
+		synctest.Test(t, func(t *testing.T) { wantStopped(t, source, want) })
+	}
+}
+
+func TestSlowTemplatesAreStopped(t *testing.T) {
+	for source, want := range map[string]string{
+		strings.Repeat(often, 9) + strings.Repeat("{% endfor %}", 9): "endless loop",
+		`{{ ('a' * 50 ~ '!') is match('(a+)+$') }}`:                  "takes more than",
 	} {
 		t.Run(want, func(t *testing.T) {
 			t.Parallel()
-			began := time.Now()
-			if _, err := newScope(t).evalToJSON(source, InValue); !strings.Contains(fmt.Sprint(err), want) {
-				t.Errorf("%.80s: %v after %s", source, err, time.Since(began))
-			}
+			wantStopped(t, source, want)
 		})
+	}
+}
+
+func wantStopped(t *testing.T, source, want string) {
+	t.Helper()
+	if _, err := newScope(t).evalToJSON(source, InValue); !strings.Contains(fmt.Sprint(err), want) {
+		t.Errorf("%.80s: %v, want %s", source, err, want)
 	}
 }
 
