@@ -68,7 +68,7 @@ func newMember(out io.Writer) (*member, error) {
 	if yaml.Unmarshal(text, &m.config) != nil { // the parser's error may contain a secret
 		return nil, fmt.Errorf("%s cannot be read as YAML", configPath)
 	}
-	m.web = newWebClient(m.config)
+	m.web = newWebClient(m.config, requestTimeout)
 	m.etcd, err = newEtcdClient(m.config, m.web)
 	return m, err
 }

@@ -66,7 +66,7 @@ func (s *stallWatch) isStalled(ctx context.Context, m *member, c *cluster) bool 
 		s.revision, s.reportedAt = revision, time.Now()
 	}
 	isOutdated := time.Since(s.reportedAt) > diskInterval // the leader's watch has stopped
-	if own, err := m.readNode(ctx, m.ownURL("/patroni")); err != nil || isOutdated || own.position() != s.position {
+	if own, err := m.web.readNode(ctx, m.ownURL("/patroni")); err != nil || isOutdated || own.position() != s.position {
 		s.position, s.since = own.position(), time.Now()
 	}
 	return !s.since.IsZero() && time.Since(s.since) > hangTime

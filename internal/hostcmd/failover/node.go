@@ -54,8 +54,8 @@ func (c *cluster) describeReplica(name string, n node) rules.Replica {
 	return r
 }
 
-func (m *member) readNode(ctx context.Context, apiURL string) (n node, err error) {
-	response, err := m.web.send(ctx, modules.Request{Method: http.MethodGet, URL: apiURL})
+func (w *webClient) readNode(ctx context.Context, apiURL string) (n node, err error) {
+	response, err := w.send(ctx, modules.Request{Method: http.MethodGet, URL: apiURL})
 	if err != nil {
 		return n, err
 	}
@@ -76,7 +76,7 @@ func (m *member) listReplicas(ctx context.Context, c *cluster, isWanted func(nam
 			continue
 		}
 		group.Go(func() {
-			if n, err := m.readNode(ctx, key.APIURL); err == nil && n.isReplica() {
+			if n, err := m.web.readNode(ctx, key.APIURL); err == nil && n.isReplica() {
 				lock.Lock()
 				defer lock.Unlock()
 				replicas = append(replicas, c.describeReplica(name, n))

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/http/httptrace"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -22,6 +24,9 @@ const (
 	acceptInterval = 10 * time.Second
 	// rejectionPause is the time before the next login, after the server has rejected one.
 	rejectionPause = 5 * time.Second
+	// maxWaiting is how many requests the leader's Patroni may have from this member. The second is for the case that
+	// the first has lost a packet.
+	maxWaiting = 2
 )
 
 // The SQLSTATEs that tell a planned stop from a crash.
@@ -38,12 +43,18 @@ const (
 type prober struct {
 	*member
 	leader memberKey
-	lock   sync.Mutex
-	signs  signs
+	// patient waits for a slow Patroni, whose late response still shows that its host runs.
+	patient *webClient
+	waiting atomic.Int32 // the requests to Patroni that are connected
+	lock    sync.Mutex
+	signs   signs
 }
 
 func (m *member) startProber(ctx context.Context, leader memberKey) *prober {
-	p := &prober{member: m, leader: leader, signs: signs{answered: time.Now(), pinged: time.Now()}}
+	p := &prober{
+		member: m, leader: leader, patient: newWebClient(m.config, hangTime),
+		signs: signs{answered: time.Now(), pinged: time.Now()},
+	}
 	go p.keepSession(ctx)
 	go p.repeatProbes(ctx)
 	return p
@@ -160,9 +171,21 @@ func awaitClose(ctx context.Context, address string) error {
 	return err
 }
 
+// probePatroni does not add to the requests of a Patroni that lags: each costs it CPU, which it needs for its HA loop.
 func (p *prober) probePatroni(ctx context.Context) {
+	if p.waiting.Load() >= maxWaiting {
+		return
+	}
+	ctx, end := context.WithCancel(ctx)
+	defer end()
+	trace := &httptrace.ClientTrace{ConnectDone: func(_, _ string, err error) {
+		if err == nil {
+			p.waiting.Add(1)
+			context.AfterFunc(ctx, func() { p.waiting.Add(-1) })
+		}
+	}}
 	asked := time.Now()
-	n, err := p.readNode(ctx, p.leader.APIURL)
+	n, err := p.patient.readNode(httptrace.WithClientTrace(ctx, trace), p.leader.APIURL)
 	if err != nil {
 		return
 	}

@@ -156,7 +156,7 @@ func (p *proof) pollMembers(ctx context.Context, c *cluster) {
 	}
 	for name, key := range c.members {
 		p.evidence.poll(p.polling, name, func(ctx context.Context) (node, error) {
-			n, err := p.readNode(ctx, key.APIURL)
+			n, err := p.web.readNode(ctx, key.APIURL)
 			if err == nil && name == p.Name && n.Timeline == 0 {
 				// Patroni needs a replication login for the timeline. A broken one must not keep a leader from restarting.
 				control, _ := p.readControl(ctx)

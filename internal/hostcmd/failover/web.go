@@ -31,7 +31,9 @@ const (
 // webClient sends requests to etcd and to the REST APIs, with Patroni's certificate.
 type webClient struct{ http.Client }
 
-func newWebClient(c config) *webClient {
+// newWebClient returns a client whose requests may take timeout. A host has requestTimeout to accept the connection.
+func newWebClient(c config, timeout time.Duration) *webClient {
+	dial := (&net.Dialer{Timeout: requestTimeout}).DialContext
 	// The files are read for each connection, so that a renewed certificate needs no restart.
 	dialTLS := func(ctx context.Context, network, address string) (net.Conn, error) {
 		certificate, err := tls.LoadX509KeyPair(c.Etcd3.Cert, c.Etcd3.Key)
@@ -42,22 +44,33 @@ func newWebClient(c config) *webClient {
 		if err != nil {
 			return nil, err
 		}
-		secure := &tls.Config{Certificates: []tls.Certificate{certificate}, RootCAs: x509.NewCertPool()}
+		host, _, err := net.SplitHostPort(address)
+		if err != nil {
+			return nil, err
+		}
+		secure := &tls.Config{Certificates: []tls.Certificate{certificate}, RootCAs: x509.NewCertPool(), ServerName: host}
 		secure.RootCAs.AppendCertsFromPEM(trusted)
 		// net/http goes on with a dial whose request has ended.
-		return (&tls.Dialer{NetDialer: &net.Dialer{Timeout: requestTimeout}, Config: secure}).
-			DialContext(ctx, network, address)
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		plain, err := dial(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		conn := tls.Client(plain, secure)
+		if err := conn.HandshakeContext(ctx); err != nil {
+			_ = plain.Close()
+			return nil, err
+		}
+		return conn, nil
 	}
-	return &webClient{http.Client{Transport: &http.Transport{
-		DialContext: (&net.Dialer{Timeout: requestTimeout}).DialContext, DialTLSContext: dialTLS,
-		IdleConnTimeout: time.Minute,
+	return &webClient{http.Client{Timeout: timeout, Transport: &http.Transport{
+		DialContext: dial, DialTLSContext: dialTLS, IdleConnTimeout: time.Minute,
 	}}}
 }
 
 // send is an api.Sender.
 func (w *webClient) send(ctx context.Context, r modules.Request) (*modules.Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, r.Method, r.URL, bytes.NewReader(r.Body))
 	if err != nil {
 		return nil, err

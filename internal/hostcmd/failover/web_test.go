@@ -17,7 +17,7 @@ const silence = 0
 
 // newHedger returns a hedger with an endpoint for each status.
 func newHedger(t *testing.T, statuses ...int) *hedger {
-	h := &hedger{send: newWebClient(config{}).send}
+	h := &hedger{send: newWebClient(config{}, requestTimeout).send}
 	for _, status := range statuses {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if status == silence {
