@@ -41,7 +41,9 @@ func startLab(t *testing.T, name string, machine lab.VMConfig, containers ...str
 			harness.Must(t, l.Down(ctx))
 		}
 	})
-	return cluster{&harness.Cluster{Lab: l}, vm}
+	c := cluster{&harness.Cluster{Lab: l}, vm}
+	c.LogJournalsOnFailure(t)
+	return c
 }
 
 // runPlaybook has a longer timeout than harness.Run.
