@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/gauge"
 	"github.com/pgrun/pgrun/internal/platform"
 	"github.com/pgrun/pgrun/internal/service/etcd/api"
 	"github.com/pgrun/pgrun/internal/service/naming"
@@ -170,7 +171,7 @@ func (out *Outage) SwitchOver(ctx context.Context, t *runner.Target,
 	var unwritable error
 	watched := patronikit.WithProgress(postgres.Wanted(t.View), modules.Func{Name: "switchover", Find: find})
 	request := wrapApply(watched, func(ctx context.Context, h modules.Host, err error) error {
-		if _, hasResponded := errors.AsType[*rest.Refusal](err); hasResponded {
+		if _, isStill := errors.AsType[*gauge.StandstillError](err); err != nil && !isStill {
 			err = awaitAccepted(ctx, h, t, prefix, from, err)
 		}
 		isDone = err == nil
@@ -203,11 +204,14 @@ func (out *Outage) SwitchOver(ctx context.Context, t *runner.Target,
 		}}))
 }
 
-// awaitAccepted follows a switchover whose request has ended with a failure. Patroni goes on with one that it has
-// accepted, however long the shutdown takes, and keeps its key "failover" until then.
+// awaitAccepted follows a switchover whose request was rejected or got no response. Patroni goes on with one that it
+// has accepted, however long the shutdown takes, and keeps its key "failover" until then.
 func awaitAccepted(ctx context.Context, h modules.Host, t *runner.Target, prefix, from string, failure error) error {
 	etcd := api.Of(t.View, h.Get)
 	if _, isPending, _ := etcd.Get(ctx, []byte(prefix+"failover")); !isPending {
+		if leader, isHeld, _ := etcd.Get(ctx, []byte(prefix+"leader")); isHeld && string(leader.Value) != from {
+			return nil
+		}
 		return failure
 	}
 	met := func(ctx context.Context, _ modules.Reader) (string, error) {

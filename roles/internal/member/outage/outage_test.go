@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/base64"
 	"errors"
+	"io"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -80,24 +81,35 @@ func TestAnAcceptedSwitchoverOutlastsItsRequest(t *testing.T) {
 		{Name: "db1", Address: "10.0.0.1", Groups: []string{"etcd", "postgres"}},
 	}}
 	const db1, db2 = `{"kvs":[{"value":"ZGIx"}]}`, `{"kvs":[{"value":"ZGIy"}]}`
-	failure := &rest.Refusal{What: "switchover", Status: 503}
-	for leader, want := range map[string]error{db1: failure, db2: nil} {
+	refusal := &rest.Refusal{What: "switchover", Status: 503}
+	for name, row := range map[string]struct {
+		failure error
+		pending time.Duration // how long Patroni keeps its key "failover"
+		leader  string        // after that
+		want    error
+	}{
+		"Patroni gives it up":                      {refusal, 4 * time.Minute, db1, refusal},
+		"Patroni completes it":                     {refusal, 4 * time.Minute, db2, nil},
+		"no response, and Patroni completes it":    {io.EOF, 4 * time.Minute, db2, nil},
+		"no response, and it is complete already":  {io.EOF, 0, db2, nil},
+		"no response, and it has not been started": {io.EOF, 0, db1, io.EOF},
+	} {
 		synctest.Test(t, func(t *testing.T) {
-			h, end := fake.New(), time.Now().Add(4*time.Minute)
+			h, end := fake.New(), time.Now().Add(row.pending)
 			h.Serve("GET", "http://10.0.0.1:8008/*", 200, `{"state":"stopping"}`)
 			h.Handle("POST", "http://10.0.0.1:2379/v3/kv/range", func(r modules.Request) (*modules.Response, error) {
 				body := "{}"
 				if time.Now().Before(end) {
 					body = db1
 				} else if strings.Contains(string(r.Body), base64.StdEncoding.EncodeToString([]byte("/main/leader"))) {
-					body = leader
+					body = row.leader
 				}
 				return &modules.Response{Status: 200, Body: []byte(body)}, nil
 			})
 			err := switchOver(t, c, h, modules.Always("switchover", modules.Change{Deadline: 5 * time.Minute,
-				Apply: func(context.Context, modules.Host) error { return failure }}))
-			if !errors.Is(err, want) || time.Now().Before(end) {
-				t.Errorf("%s before the end: %v, want %v", time.Until(end), err, want)
+				Apply: func(context.Context, modules.Host) error { return row.failure }}))
+			if !errors.Is(err, row.want) || time.Now().Before(end) {
+				t.Errorf("%s: %s before the end: %v, want %v", name, time.Until(end), err, row.want)
 			}
 		})
 	}
