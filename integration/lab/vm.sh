@@ -66,7 +66,7 @@ done
 [ ! -e /own/memory ] || VM_MEMORY=$(cat /own/memory)
 
 # Killing QEMU loses the guest's page cache. What the guest has written survives in the machine's, even without a flush.
-exec qemu-system-x86_64 -accel tcg -smp 1 -m "$VM_MEMORY" -nodefaults -nographic -serial stdio \
+exec qemu-system-x86_64 -accel tcg -smp 2 -m "$VM_MEMORY" -nodefaults -nographic -serial stdio \
 	-drive file=/own/boot.img,format=raw,if=virtio -drive file=/own/root.img,format=raw,if=virtio,cache=unsafe \
 	-netdev tap,id=lab,ifname=tap0,script=no,downscript=no -device "virtio-net-pci,netdev=lab,mac=$VM_MAC,romfile=" \
 	-device virtio-rng-pci "$@"

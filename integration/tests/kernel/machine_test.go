@@ -85,7 +85,7 @@ func (c cluster) awaitOutput(t *testing.T, script, want string) {
 	})
 }
 
-// poll is harness.Eventually with pauses that leave the guest its one CPU.
+// poll is harness.Eventually with pauses that leave the guest its CPUs.
 func poll(t *testing.T, check func(context.Context) error) {
 	t.Helper()
 	harness.Eventually(t, maxWait, func(ctx context.Context) error {
