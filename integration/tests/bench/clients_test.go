@@ -36,7 +36,7 @@ func TestBenchClients(t *testing.T) {
 	useExample(t, c, "reference")
 	harness.Must(t, os.Mkdir(filepath.Join(c.Dir, "host_vars"), 0o700))
 	harness.WriteFile(t, filepath.Join(c.Dir, "host_vars", "lb2.yml"), "pgbouncer: {application_name_add_host: true}\n")
-	c.Site(t, "-e", "{pgbouncer: {pool_mode: session}}").Want(t, 0)
+	c.Site(t).Want(t, 0)
 	c.AwaitMembers(t, time.Minute)
 	leader := c.Leader(t)
 	paths := []clientPath{

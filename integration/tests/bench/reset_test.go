@@ -24,7 +24,7 @@ func TestBenchServerReset(t *testing.T) {
 	harness.Must(t, os.Mkdir(filepath.Join(c.Dir, "host_vars"), 0o700))
 	harness.WriteFile(t, filepath.Join(c.Dir, "host_vars", "lb2.yml"),
 		"pgbouncer: {parameters: {server_reset_query_always: true}}\n")
-	c.Site(t).Want(t, 0)
+	c.Site(t, "-e", "{pgbouncer: {pool_mode: transaction}}").Want(t, 0)
 	c.AwaitMembers(t, time.Minute)
 	direct := clientPath{host: c.Leader(t), port: 5432}
 	plain, reset := clientPath{host: c.Host("lb1"), port: 6432}, clientPath{host: c.Host("lb2"), port: 6432}
