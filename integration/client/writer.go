@@ -28,6 +28,7 @@ type Writer struct {
 	psql   *psqlLoop // if set, used instead of conn
 	acked  chan struct{}
 
+	Interval   time.Duration // between rows; 0 is 10 ms
 	RetryPause time.Duration // after a failed write; 0 is 50 ms
 }
 
@@ -45,7 +46,7 @@ func (w *Writer) Run(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, maxDuration)
 	defer cancel()
 	defer w.closeConn()
-	tick := time.NewTicker(rowInterval)
+	tick := time.NewTicker(cmp.Or(w.Interval, rowInterval))
 	if w.psql != nil {
 		defer w.psql.stop()
 		tick.Reset(psqlInterval)
