@@ -28,7 +28,6 @@ type Writer struct {
 	psql   *psqlLoop // if set, used instead of conn
 	acked  chan struct{}
 
-	Interval   time.Duration // between rows; 0 is 10 ms
 	RetryPause time.Duration // after a failed write; 0 is 50 ms
 }
 
@@ -46,7 +45,7 @@ func (w *Writer) Run(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, maxDuration)
 	defer cancel()
 	defer w.closeConn()
-	tick := time.NewTicker(cmp.Or(w.Interval, rowInterval))
+	tick := time.NewTicker(rowInterval)
 	if w.psql != nil {
 		defer w.psql.stop()
 		tick.Reset(psqlInterval)

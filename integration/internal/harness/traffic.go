@@ -36,17 +36,10 @@ func (c *Cluster) StartWriting(t *testing.T, table string) *Traffic {
 
 func WriteTo(t *testing.T, e client.Endpoint, table string) *Traffic {
 	t.Helper()
-	return WriteEvery(t, 0, e, table)
-}
-
-// WriteEvery is [WriteTo] with an interval between rows, for a lab that has little CPU to spare.
-func WriteEvery(t *testing.T, interval time.Duration, e client.Endpoint, table string) *Traffic {
-	t.Helper()
 	w, err := client.NewWriter(t.Context(), e, table)
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.Interval = interval
 	return startWriter(t, w)
 }
 

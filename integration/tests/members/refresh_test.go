@@ -30,10 +30,7 @@ func TestHardwareRefresh(t *testing.T) {
 	fixturelab.MustRunSQL(t, c.Host("db1"), "app", `CREATE EXTENSION amcheck;
 CREATE TABLE names AS SELECT md5(n::text) AS name FROM generate_series(1, 20000) n;
 CREATE UNIQUE INDEX ON names (name)`)
-	// Six members replay each row. At the usual rate, that takes a quarter of the machine.
-	const interval = 100 * time.Millisecond
-	pooled := harness.WriteEvery(t, interval, c.PrintedEndpoint(t), "pooled")
-	direct := harness.WriteEvery(t, interval, c.Endpoint(t, 5000), "direct")
+	pooled, direct := harness.WriteTo(t, c.PrintedEndpoint(t), "pooled"), c.StartWriting(t, "direct")
 
 	for _, task := range manual.Sections(page, string(harness.ReadFile(t, harness.RepoPath(t, "docs", page)))) {
 		if task.Title == "Take them out of the inventory" {
