@@ -25,6 +25,9 @@ func TestHardwareRefresh(t *testing.T) {
 	user := &manualUser{Cluster: c, binDir: t.TempDir()}
 	harness.Must(t, os.Symlink(harness.Binary(t), filepath.Join(user.binDir, "pgrun")))
 	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), harness.ReadExample(t, "reference")))
+	// With rto: norm, four balancers send six members about 130 health checks a second, each with a TLS handshake.
+	// That is little for ten machines, but a third of the two cores that they share here.
+	c.RewriteInventory(t, "rto: norm", "rto: safe")
 	c.Site(t).Want(t, 0)
 	harness.Run(t, "switchover.yml", "-i", c.Inventory(), "-e", "to=db1").Want(t, 0)
 	fixturelab.MustRunSQL(t, c.Host("db1"), "app", `CREATE EXTENSION amcheck;
