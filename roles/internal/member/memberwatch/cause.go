@@ -96,7 +96,7 @@ func (m Member) WhyNoStream(ctx context.Context, r modules.Reader) (messages []h
 	if gone := keepGoneWAL(lines); len(gone) > 1 {
 		return nil, m.walGoneError(gone[len(gone)-1])
 	}
-	return fatalAmong(lines), nil
+	return fatalAmong(keepSinceLogin(lines)), nil
 }
 
 // WithLog appends to err the last fatal messages that the server logged since the given time. It reads both Patroni's

@@ -29,6 +29,18 @@ func keepDated(lines []string) []string {
 	return slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return !logTime.MatchString(line) })
 }
 
+// keepSinceLogin returns the log lines after the WAL receiver last logged in. Earlier failures have been repaired.
+func keepSinceLogin(lines []string) []string {
+	for i, line := range slices.Backward(lines) {
+		// A WAL receiver that cannot log in writes only fatal messages.
+		m, _ := hostlog.ParseMessage(line)
+		if m.Severity == "LOG" && (m.Process == "walreceiver" || strings.HasPrefix(m.Text, "started streaming WAL")) {
+			return lines[i+1:]
+		}
+	}
+	return lines
+}
+
 // ListTexts returns the text of each message.
 func ListTexts(messages []hostlog.Message) []string {
 	return lists.Map(messages, func(m hostlog.Message) string { return m.Text })
